@@ -56,7 +56,7 @@ func TestAgentOutlivesTheReaderOfItsLog(t *testing.T) {
 		for end := time.Now().Add(20 * time.Second); time.Now().Before(end); time.Sleep(10 * time.Millisecond) {
 			select {
 			case err := <-ended:
-				t.Fatalf("%s: the agent has ended: %v", what, err)
+				t.Fatalf("while waiting until %s, the agent exited: %v", what, err)
 			default:
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
@@ -69,12 +69,12 @@ func TestAgentOutlivesTheReaderOfItsLog(t *testing.T) {
 				_ = cmd.Process.Signal(syscall.SIGHUP)
 			}
 		}
-		t.Fatalf("not seen: %s", what)
+		t.Fatalf("timed out waiting until %s", what)
 	}
 	answers := 0
-	until("it answers while nobody reads", func(api.Status) bool { answers++; return answers > 20 })
+	until("the agent responds while nobody reads its log", func(api.Status) bool { answers++; return answers > 20 })
 	r.Close()
-	until("it tells that nobody reads", func(s api.Status) bool {
+	until("the status reports the unread log", func(s api.Status) bool {
 		for _, w := range s.Warnings {
 			if w.Code == "log_dropped" && strings.Contains(w.Text, "were dropped") {
 				return true
@@ -86,9 +86,9 @@ func TestAgentOutlivesTheReaderOfItsLog(t *testing.T) {
 	select {
 	case err := <-ended:
 		if err != nil {
-			t.Errorf("it ended with %v", err)
+			t.Errorf("the agent exited with %v, want success", err)
 		}
 	case <-time.After(20 * time.Second):
-		t.Error("it does not end")
+		t.Error("the agent did not exit within 20s")
 	}
 }

@@ -19,11 +19,11 @@ func TestSignalEndsTheWaitForTheNetwork(t *testing.T) {
 	sigs <- syscall.SIGHUP
 	sigs <- syscall.SIGTERM
 	if ok := lifecycle.WaitForNetwork(t.Context(), cfg, sigs); ok || len(sigs) > 0 {
-		t.Errorf("got %v with %d signals left, want that only SIGTERM ends the wait", ok, len(sigs))
+		t.Errorf("WaitForNetwork = %v with %d signals left, want that only SIGTERM ends the wait", ok, len(sigs))
 	}
 	cfg.Bind = "127.0.0.1:0"
 	sigs <- syscall.SIGHUP
 	if ok := lifecycle.WaitForNetwork(t.Context(), cfg, sigs); !ok || len(sigs) != 1 {
-		t.Errorf("got %v with %d signals left, want SIGHUP left for the agent", ok, len(sigs))
+		t.Errorf("WaitForNetwork = %v with %d signals left, want SIGHUP left for the agent", ok, len(sigs))
 	}
 }

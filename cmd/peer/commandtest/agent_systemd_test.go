@@ -27,7 +27,7 @@ func TestStartupTellsSystemdWhatItWaitsFor(t *testing.T) {
 		hear := func(want string) {
 			t.Helper()
 			if got := next(); got != want {
-				t.Fatalf("got %q, want %q", got, want)
+				t.Fatalf("notification = %q, want %q", got, want)
 			}
 		}
 		tick := func() {

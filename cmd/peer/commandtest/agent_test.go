@@ -48,12 +48,12 @@ func TestSecondSignal(t *testing.T) {
 		err := lifecycle.Stop(t.Context(), stop, sigs, out)
 		var ec *exit.Error
 		if d := time.Since(start); !errors.As(err, &ec) || ec.Code != 143 || d != time.Second {
-			t.Errorf("got %v after %v, want 143 after 1s", err, d)
+			t.Errorf("Stop = %v after %v, want 143 after 1s", err, d)
 		}
 		done := make(slowStopper)
 		close(done)
 		if err := lifecycle.Stop(t.Context(), done, make(chan os.Signal), out); err != nil {
-			t.Errorf("got %v, want a clean end", err)
+			t.Errorf("Stop = %v, want a clean end", err)
 		}
 	})
 }
@@ -75,7 +75,7 @@ func TestNotifiesSystemd(t *testing.T) {
 		_ = l.SetReadDeadline(time.Now().Add(20 * time.Second))
 		n, err := l.Read(b)
 		if got, _, _ := strings.Cut(string(b[:n]), "\nMONOTONIC_USEC="); err != nil || got != want {
-			t.Fatalf("got %q, %v, want %q", b[:n], err, want)
+			t.Fatalf("notification = %q, %v, want %q", b[:n], err, want)
 		}
 	}
 	cmd := exec.Command("peer", "agent", "--name", "solo", "--bind", "127.0.0.1:0", "--http", "none", "--socket", dir+"/s")
@@ -93,10 +93,10 @@ func TestNotifiesSystemd(t *testing.T) {
 	_ = cmd.Process.Signal(syscall.SIGTERM)
 	hear("STOPPING=1")
 	if err := cmd.Wait(); err != nil {
-		t.Errorf("%v: %s", err, &errOut)
+		t.Errorf("the agent failed: %v: %s", err, &errOut)
 	}
 	if d := time.Since(start); d > 5*time.Second {
-		t.Errorf("took %v to end", d)
+		t.Errorf("the agent took %v to exit, want at most 5s", d)
 	}
 }
 
@@ -115,7 +115,7 @@ func TestCallMe(t *testing.T) {
 		"/opt/a/b/c/peer":                    "/opt/a/b/c/peer",
 	} {
 		if got := locate.ShellCommand(exe); got != want {
-			t.Errorf("%s: got %s, want %s", exe, got, want)
+			t.Errorf("%s: ShellCommand = %s, want %s", exe, got, want)
 		}
 	}
 }
@@ -146,15 +146,15 @@ func TestLongListsAreCut(t *testing.T) {
 		lines := strings.Count(out, "\n")
 		more := strings.Count(out, "and 240 more; -o wide lists all")
 		if lines > c.most || more != c.more || said != "" {
-			t.Errorf("%s: %d lines, %d of them cut a list, want %d and %d; %s", c.format, lines, more, c.most, c.more, said)
+			t.Errorf("%s: %d lines with %d truncated lists, want at most %d lines and %d lists; stderr: %s", c.format, lines, more, c.most, c.more, said)
 		}
 	}
 	const want = "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9 and 240 more; -o json lists all"
 	if got := output.JoinTruncated(names); got != want {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("JoinTruncated = %q, want %q", got, want)
 	}
 	if got := output.JoinTruncated(names[:10]); got != "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9" {
-		t.Errorf("got %q", got)
+		t.Errorf("JoinTruncated = %q, want all 10 names", got)
 	}
 }
 
@@ -172,7 +172,7 @@ func TestCommandEnvironmentHasNoSecrets(t *testing.T) {
 		"AWS_SECRET_KEY=x":                                        "AWS_SECRET_KEY=x",
 	} {
 		if got := strings.Join(environ.List{kv}.ForChild(), " "); got != want {
-			t.Errorf("%s: got %q, want %q", kv, got, want)
+			t.Errorf("%s: ForChild = %q, want %q", kv, got, want)
 		}
 	}
 }
@@ -204,7 +204,7 @@ func TestAgentAddr(t *testing.T) {
 			cfg.HTTP.TLS.CertFile = "cert.pem"
 		}
 		if got := locate.AgentAddr(cfg); got != c.want {
-			t.Errorf("%v: got %s", c, got)
+			t.Errorf("%v: AgentAddr = %s, want %s", c, got, c.want)
 		}
 	}
 }

@@ -84,7 +84,7 @@ services:
 		t.Helper()
 		for end := time.Now().Add(time.Minute); !done(); time.Sleep(20 * time.Millisecond) {
 			if time.Now().After(end) {
-				t.Fatalf("%s: never\n%q", what, said)
+				t.Fatalf("timed out waiting until %s\n%q", what, said)
 			}
 		}
 	}
@@ -108,7 +108,7 @@ services:
 		for _, request := range []string{"PUT example.com CANARY-1", "POST example.com CANARY-2", "HEAD web CANARY-3"} {
 			until(request, func() bool { _, seen := asked.Load(request); return seen })
 		}
-		until("the results", func() bool { return strings.Count(run("services", "--local"), "answers 302") == 3 })
+		until("all three checks have a result", func() bool { return strings.Count(run("services", "--local"), "answers 302") == 3 })
 	}
 
 	stop := start("the first log")
@@ -162,6 +162,6 @@ services:
 		t.Errorf("the name of the header is not shown:\n%s", shown)
 	}
 	if fi, err := os.Stat(filepath.Join(dir, "data", "services.json")); err != nil || fi.Mode().Perm() != 0o600 {
-		t.Errorf("the state file has the headers: %v, %v", fi, err)
+		t.Errorf("stat of services.json = %v, %v, want mode 0600 because it contains the headers", fi, err)
 	}
 }

@@ -52,7 +52,7 @@ func TestHealthInTheEnvironmentOfAnAgentWithTLS(t *testing.T) {
 	})
 	env := []string{"PEER_HTTP_ADDR=" + a.HTTPAddr(), "PEER_HTTP_SOCKET=" + a.Socket(), "PEER_HTTP_TLS_CERT_FILE=" + cert, "PEER_HTTP_TLS_KEY_FILE=" + key}
 	if code, out, said := runInProcess(t, env, "health"); code != 0 {
-		t.Errorf("code %d: %s%s", code, out, said)
+		t.Errorf("exit status %d, want 0: %s%s", code, out, said)
 	}
 	for _, addr := range []string{"db2:7980", "192.0.2.200:7980"} { // remote hosts must not use the local socket
 		l := &locate.Locator{Environ: append(env, "PEER_HTTP_ADDR="+addr)}
@@ -61,7 +61,7 @@ func TestHealthInTheEnvironmentOfAnAgentWithTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := c.Addr(); got != "https://"+addr {
-			t.Errorf("%s: asks %s", addr, got)
+			t.Errorf("%s: Addr() = %s, want the address with https://", addr, got)
 		}
 	}
 }
@@ -76,7 +76,7 @@ func TestReloadOfATokenInTheEnvironment(t *testing.T) {
 	})
 	putFile(t, dir, "token", "new-new-new-new-new-new-new-new-new\n")
 	if code, out, said := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr(), "PEER_HTTP_SOCKET=" + a.Socket(), "PEER_HTTP_TOKEN_FILE=" + token}, "reload"); code != 0 {
-		t.Errorf("code %d: %s%s", code, out, said)
+		t.Errorf("exit status %d, want 0: %s%s", code, out, said)
 	}
 }
 
@@ -85,13 +85,13 @@ func TestEmptyAddr(t *testing.T) {
 	a := startAgent(t, "a", nil)
 	code, out, _ := runInProcess(t, []string{"PEER_HTTP_SOCKET=" + a.Socket()}, "drain", "--addr", "")
 	if code != exit.Usage {
-		t.Errorf("code %d: %s", code, out)
+		t.Errorf("exit status %d, want 64: %s", code, out)
 	}
 }
 
 func TestOneTagTwice(t *testing.T) {
 	if code, _, said := runInProcess(t, nil, "event", "--addr", freeAddr(), "--tag", "role=web", "--tag", "role=db", "x"); code != exit.Usage {
-		t.Errorf("code %d: %s", code, said)
+		t.Errorf("exit status %d, want 64: %s", code, said)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestWatchLockWithSettingsFromAPipe(t *testing.T) {
 	p.Env = append(p.Env, "PEER_HTTP_ADDR=")
 	p.Stdin = strings.NewReader("http: {socket: " + a.Socket() + "}\nredis: {url: \"redis://" + r.Addr() + "\"}\n")
 	if code := p.run(); code != 0 {
-		t.Errorf("code %d: %s", code, &p.errOut)
+		t.Errorf("exit status %d, want 0: %s", code, &p.errOut)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestDoctorWithATokenFromAPipe(t *testing.T) {
 	p.Args = []string{"peer", "doctor", "--addr", a.HTTPAddr(), "--token-file", "-"}
 	p.Stdin = strings.NewReader("token-token-token-token-token-token\n")
 	if code := p.run(); strings.Contains(p.errOut.String(), "is empty") {
-		t.Errorf("code %d: %s", code, &p.errOut)
+		t.Errorf("peer doctor saw an empty token (exit status %d): %s", code, &p.errOut)
 	}
 }
 
@@ -125,17 +125,17 @@ func TestRTTTemplate(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()} })
-	testenv.Eventually(t, "b is there", func() bool {
+	testenv.Eventually(t, "b has joined", func() bool {
 		_, out, _ := runInProcess(t, nil, "rtt", "--addr", a.HTTPAddr(), "-o", "name")
 		return out == "b\n"
 	})
 	if _, out, _ := runInProcess(t, nil, "rtt", "--addr", a.HTTPAddr(), "-o", "template={{.name}}"); out != "b\n" {
-		t.Errorf("got %q", out)
+		t.Errorf("peer rtt printed %q, want only b", out)
 	}
 }
 
 func TestHealthName(t *testing.T) {
 	if _, out, _ := runInProcess(t, nil, "health", "--addr", freeAddr(), "-o", "name"); strings.TrimSpace(out) == "live" {
-		t.Errorf("without an agent: %q", out)
+		t.Errorf("peer health printed %q without an agent, want another state", out)
 	}
 }

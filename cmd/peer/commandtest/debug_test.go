@@ -79,7 +79,7 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 	began := time.Now()
 	out, said, err := peer("debug")
 	if err != nil || !strings.HasPrefix(out, "peer-debug-") {
-		t.Fatalf("%v: %s%s", err, out, said)
+		t.Fatalf("peer debug returned %v, want success and the bundle's name: %s%s", err, out, said)
 	}
 	t.Logf("after %v:\n%s", time.Since(began), said)
 	bundle := filepath.Join(dir, strings.TrimSpace(out))
@@ -88,11 +88,11 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 		unavailable := f.Name == "journal.txt" || f.Name == "locks.json" // no systemd unit or Redis
 		broken := !unavailable && (f.Error != "" || len(files[f.Name]) != f.Bytes)
 		if broken || f.About == "" {
-			t.Errorf("%+v, and it has %d bytes", f, len(files[f.Name]))
+			t.Errorf("manifest entry %+v has a file of %d bytes, want a matching size, a description and no error", f, len(files[f.Name]))
 		}
 	}
 	if fi, err := os.Stat(bundle); err != nil || fi.Mode().Perm() != 0o600 {
-		t.Errorf("others may read it: %v, %v", fi.Mode(), err)
+		t.Errorf("the bundle's mode = %v, %v, want 0600", fi.Mode(), err)
 	}
 	for name, part := range map[string]string{
 		"events.jsonl": `(redacted) \"https://(redacted)@host/?(redacted)\"`, "services.json": "/healthz?(redacted)", "goroutines.txt": "goroutine profile:", "metrics-2.txt": "peer_members", "log.txt": "agent is up",
@@ -104,7 +104,7 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 	}
 	for file, want := range map[string]string{bundle: "is not overwritten", "no/such/dir": "no such file"} {
 		if _, said, err := peer("debug", "-o", file); err == nil || !strings.Contains(said, want) || strings.Contains(said, "KB") {
-			t.Errorf("%s: %v, %s", file, err, said)
+			t.Errorf("peer debug -o %s = %v, %s, want a failure with %q", file, err, said, want)
 		}
 	}
 
@@ -112,11 +112,11 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 	_ = agent.Wait()
 	out, said, err = peer("debug", "-o", "down.tar.gz", "--config", put("bad.yaml", "oops: 1\n"))
 	if err != nil {
-		t.Fatalf("without an agent: %v: %s%s", err, out, said)
+		t.Fatalf("peer debug failed without an agent: %v: %s%s", err, out, said)
 	}
 	m, files = unpackBundle(t, filepath.Join(dir, "down.tar.gz"))
 	if m.Agent == "" || !bytes.Contains(files["doctor.json"], []byte("no_agent")) || !bytes.Contains(files["settings.txt"], []byte(`unknown key "oops"`)) {
-		t.Errorf("without an agent: %+v", m)
+		t.Errorf("manifest without an agent = %+v, want the bundle to report the missing agent and the unknown key", m)
 	}
 }
 
@@ -135,10 +135,10 @@ func TestDebugOfAStuckAgent(t *testing.T) {
 	defer stuck.Close()
 	file := filepath.Join(t.TempDir(), "bundle.tar.gz")
 	if out, err := exec.Command("peer", "debug", "--config", emptyFile(t), "--addr", stuck.URL, "-o", file).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+		t.Fatalf("peer debug failed: %v: %s", err, out)
 	}
 	if _, files := unpackBundle(t, file); files["goroutines.txt"] == nil {
-		t.Error("the goroutines are missing")
+		t.Error("the bundle lacks goroutines.txt")
 	}
 }
 

@@ -55,7 +55,7 @@ func TestDockerfile(t *testing.T) {
 
 	command := func(pattern string) (args []string) { // exec form, as the image has no shell
 		if err := json.Unmarshal([]byte(findLines(t, file, pattern)[0]), &args); err != nil {
-			t.Fatalf("%s: %v", pattern, err)
+			t.Fatalf("%s is not a JSON array: %v", pattern, err)
 		}
 		return args
 	}
@@ -66,10 +66,10 @@ func TestDockerfile(t *testing.T) {
 		return cmd.ProcessState.ExitCode(), out
 	}
 	if code, out := run(slices.Concat(command(`ENTRYPOINT (.*)`), command(`CMD (.*)`), []string{"--help"})...); code != 0 {
-		t.Errorf("the command ends with %d: %s", code, out)
+		t.Errorf("the command exited with %d, want 0: %s", code, out)
 	}
 	if code, out := run(command(`HEALTHCHECK .* CMD (.*)`)...); code != 1 {
-		t.Errorf("without an agent the health check ends with %d, and Docker knows 1: %s", code, out)
+		t.Errorf("without an agent the health check exited with %d, want 1 as Docker requires: %s", code, out)
 	}
 }
 
@@ -93,6 +93,6 @@ func TestDockerignore(t *testing.T) {
 // Debian policy requires the maintainer field to have a name and an email address.
 func TestPackageMaintainer(t *testing.T) {
 	if a, err := mail.ParseAddress(findLines(t, "../packaging/nfpm.yaml", `maintainer: (.*)`)[0]); err != nil || a.Name == "" {
-		t.Errorf("got %v, %v", a, err)
+		t.Errorf("parsed maintainer = %v, %v, want a name and an email address", a, err)
 	}
 }

@@ -30,7 +30,7 @@ func TestDrainWaitsForCommand(t *testing.T) {
 	testenv.Eventually(t, "COMMAND has got TERM", exists("stopping"))
 	code, _, said := runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1ms")
 	if code != 75 || !strings.Contains(said, "still running on a: work") {
-		t.Errorf("while it stops: exit %d: %s", code, said)
+		t.Errorf("peer drain while COMMAND stops: exit status %d, want 75 and what is still running: %s", code, said)
 	}
 	if err := os.WriteFile(filepath.Join(e.dir, "stop"), nil, 0o600); err != nil {
 		t.Fatal(err)
@@ -39,6 +39,6 @@ func TestDrainWaitsForCommand(t *testing.T) {
 	testenv.Eventually(t, "a leader that ignores drains runs", exists("leads"))
 	code, _, said = runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1m")
 	if code != 0 || !exists("ended")() || !strings.Contains(said, "a still holds plain:") {
-		t.Errorf("at the end: exit %d: %s", code, said)
+		t.Errorf("peer drain: exit status %d, want 0 after COMMAND has ended, and a note about the lock plain: %s", code, said)
 	}
 }

@@ -117,7 +117,7 @@ func TestFailoverOfALeader(t *testing.T) {
 			health.hung.Store(int64(first.pid))
 			second := e.awaitRunningOn(0, "b", first)
 			if second.fence <= first.fence || isRunning(first.pid) {
-				t.Errorf("%+v follows %+v, which runs: %v", second, first, isRunning(first.pid))
+				t.Errorf("new leader %+v, old leader %+v (running: %v), want a higher fence and the old leader stopped", second, first, isRunning(first.pid))
 			}
 			testenv.Eventually(t, "it tells the reason", a.stderrContains("gives up work: its check has not passed for 4s"))
 			e.awaitStandbys(1)
@@ -169,7 +169,7 @@ func TestCheckWithoutFailoverStopsNothing(t *testing.T) {
 	health := e.startHealthEndpoint(1)
 	a := e.startCandidate("a", "--check="+health.url, "--check-interval=500ms")
 	leader := e.awaitRunningOn(0, "a", term{})
-	testenv.Eventually(t, "it is probed", func() bool { return health.probes.Load() >= 3 })
+	testenv.Eventually(t, "the check has run three times", func() bool { return health.probes.Load() >= 3 })
 	health.hung.Store(int64(leader.pid))
 	testenv.Eventually(t, "it tells the failure", a.stderrContains("its check fails: no answer within 500ms"))
 	health.hung.Store(0)
@@ -204,7 +204,7 @@ func TestElectCheckAndPriorityUsage(t *testing.T) {
 	} {
 		p := peerElect(t, nil, strings.Fields(flags+" x -- true")...)
 		if code := p.run(); code != exit.Usage || !p.stderrContains(want)() {
-			t.Errorf("%s: code %d: %s", flags, code, &p.errOut)
+			t.Errorf("%s: exit status %d, want 64 and the reason: %s", flags, code, &p.errOut)
 		}
 	}
 }

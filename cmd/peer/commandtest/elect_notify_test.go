@@ -42,7 +42,7 @@ func runInFakeUnit(t *testing.T, p *process) *syncBuffer {
 
 func awaitNotification(t *testing.T, notifications *syncBuffer, text string) {
 	t.Helper()
-	testenv.Eventually(t, "systemd hears "+text, func() bool { return strings.Contains(notifications.String(), text) })
+	testenv.Eventually(t, "systemd receives "+text, func() bool { return strings.Contains(notifications.String(), text) })
 }
 
 func TestElectNotifiesSystemd(t *testing.T) {
@@ -74,7 +74,7 @@ func TestElectNotifiesSystemd(t *testing.T) {
 	_ = leader.Process.Signal(syscall.SIGTERM)
 	leader.code()
 	if _, err := os.Stat(socket); err == nil {
-		t.Errorf("%s is left", socket)
+		t.Errorf("the socket %s was not removed", socket)
 	}
 	awaitNotification(t, fromStandby, "STATUS=leads chief")
 	_ = standby.Process.Signal(syscall.SIGTERM)
@@ -99,6 +99,6 @@ func TestCommandMayFeedTheWatchdog(t *testing.T) {
 	p := peerLock(t, testredis.StartAny(t), "job", "--", "sh", "-c", `echo "${WATCHDOG_PID-unset} $WATCHDOG_USEC"`)
 	runInFakeUnit(t, p)
 	if code := p.run(); code != 0 || p.out.String() != "unset 200000\n" {
-		t.Errorf("exit code %d, output %q", code, p.out.String())
+		t.Errorf("exit code %d, output %q, want 0 and \"unset 200000\"", code, p.out.String())
 	}
 }

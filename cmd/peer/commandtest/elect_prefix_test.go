@@ -26,17 +26,17 @@ func TestPrefixOutputOfALeader(t *testing.T) {
 			e.awaitStandbys(1)
 			_ = held.Release(t.Context())
 			if code := p.code(); code != 3 {
-				t.Errorf("code %d, want 3", code)
+				t.Errorf("exit status %d, want 3", code)
 			}
 			var want strings.Builder
 			for i := range 30000 {
 				fmt.Fprintln(&want, "work:", i+1)
 			}
 			if got := p.out.String(); got != want.String()+"work: last\n" {
-				t.Errorf("the output has %d bytes, and ends with %q", len(got), got[max(len(got)-40, 0):])
+				t.Errorf("the output has %d bytes, and ends with %q, want every line with its prefix", len(got), got[max(len(got)-40, 0):])
 			}
 			if !p.stderrContains("\nwork: oops\n")() {
-				t.Errorf("stderr is %q", &p.errOut)
+				t.Errorf("stderr is %q, want it to contain \"work: oops\"", &p.errOut)
 			}
 		})
 	}
@@ -64,7 +64,7 @@ func TestPrefixOutputOfShards(t *testing.T) {
 	for shard := range 3 {
 		want := slices.Concat([]string{"crash\n"}, slices.Repeat([]string{fmt.Sprintf("%d-%d\n", shard, shard)}, 200), []string{"bye\n"})
 		if lines := got[fmt.Sprint("work/", shard)]; !slices.Equal(lines, want) || len(got) != 3 {
-			t.Errorf("shard %d of %d prefixes has written %q", shard, len(got), lines)
+			t.Errorf("shard %d (of %d prefixes) wrote %q, want 3 prefixes and %q", shard, len(got), lines, want)
 		}
 	}
 }

@@ -128,7 +128,7 @@ func TestElectShards(t *testing.T) {
 				n--
 			}
 			if now.fence < before[i].fence || now.port != 9000+i {
-				t.Errorf("%s: shard %d had %+v, and has %+v", what, i, before[i], now)
+				t.Errorf("%s: shard %d changed from %+v to %+v, want no lower fence and port 9000 plus the shard", what, i, before[i], now)
 			}
 		}
 		if n != 0 {
@@ -143,7 +143,7 @@ func TestElectShards(t *testing.T) {
 		t.Errorf("the owner of a key is at %q, want %s", got, want)
 	}
 	if p := e.startCandidate("c", "--shards=5"); p.code() != exit.Config || !p.stderrContains("5 here, 6 on")() {
-		t.Errorf("another number of shards: code %d: %s", p.code(), &p.errOut)
+		t.Errorf("another number of shards: exit status %d, want 78 and both counts: %s", p.code(), &p.errOut)
 	}
 	e.runPeer("b", "drain")
 	moves("drain", 2, map[string]int{"a": 3, "c": 3})
@@ -152,7 +152,7 @@ func TestElectShards(t *testing.T) {
 
 	for _, term := range terms {
 		_ = syscall.Kill(term.pid, syscall.SIGKILL)
-		testenv.Eventually(t, "it is dead", func() bool { return !isRunning(term.pid) })
+		testenv.Eventually(t, "the worker is dead", func() bool { return !isRunning(term.pid) })
 	}
 	killed := terms
 	moves("killed workers", 6, all)
@@ -173,7 +173,7 @@ func TestElectShards(t *testing.T) {
 	moves("stop", 3, map[string]int{"a": 6})
 	_ = a.Process.Signal(syscall.SIGINT)
 	if b.code() != 128+15 || a.code() != 128+2 || isRunning(terms[0].pid) {
-		t.Errorf("they ended with %d and %d; a worker runs: %v", b.code(), a.code(), isRunning(terms[0].pid))
+		t.Errorf("b and a exited with %d and %d, worker running = %v, want 143, 130 and false", b.code(), a.code(), isRunning(terms[0].pid))
 	}
 }
 
@@ -188,7 +188,7 @@ func TestExampleLeaderBehindHAProxy(t *testing.T) {
 	}
 	waits := func() {
 		t.Helper()
-		testenv.Eventually(t, "one waits", func() bool { return len(inspect(t, locks, "work").Waiters) == 1 })
+		testenv.Eventually(t, "the candidate campaigns", func() bool { return len(inspect(t, locks, "work").Waiters) == 1 })
 	}
 	stand("a")
 	first := e.awaitOwners("b", map[string]int{"a": 1})
@@ -227,7 +227,7 @@ func TestElectUsage(t *testing.T) {
 	} {
 		p := peerElect(t, nil, strings.Fields(flags+" x -- true")...)
 		if code := p.run(); code != exit.Usage || !p.stderrContains(want)() {
-			t.Errorf("%s: code %d: %s", flags, code, &p.errOut)
+			t.Errorf("%s: exit status %d, want 64 and the reason: %s", flags, code, &p.errOut)
 		}
 	}
 }
@@ -253,7 +253,7 @@ func TestAgentReturnsUnderAnotherName(t *testing.T) {
 			testenv.Eventually(t, "both shards are found at their own address", func() bool {
 				return e.runPeer("other", "services", "db", "-o", "template={{range .instances}}{{.node}} {{.addr}},{{end}}") == "new 192.0.2.7,new 192.0.2.7,"
 			})
-			testenv.Eventually(t, "the roster has the new name", func() bool {
+			testenv.Eventually(t, "the new name is listed", func() bool {
 				holds := inspect(t, lockClient(t, e.redis), api.RosterLock("work")).Holds
 				return len(holds) == 1 && holds[0].Node == "new"
 			})

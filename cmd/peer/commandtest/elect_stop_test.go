@@ -147,7 +147,7 @@ func TestOnHUP(t *testing.T) {
 	d := newLineLog(t)
 	candidate := func(standbys int, flags ...string) *process {
 		p := peerElect(t, r, append(flags, "chief", "--", "sh", "-c", stubbornWorker, d.path)...).start()
-		testenv.Eventually(t, "it campaigns", func() bool { return len(d.lines()) > 0 && len(inspect(t, c, "chief").Waiters) == standbys })
+		testenv.Eventually(t, "the candidate campaigns", func() bool { return len(d.lines()) > 0 && len(inspect(t, c, "chief").Waiters) == standbys })
 		return p
 	}
 	first := candidate(0, "--on-hup=stop", "--stop-timeout=1h", "--grace=100ms")
@@ -156,7 +156,7 @@ func TestOnHUP(t *testing.T) {
 
 	_ = plain.Process.Signal(syscall.SIGHUP)
 	if plain.code() != 128+1 || !plain.stderrContains("--on-hup forward")() {
-		t.Errorf("a standby without the option: code %d: %s", plain.code(), &plain.errOut)
+		t.Errorf("a standby without the option: exit status %d, want 129 and a hint at --on-hup: %s", plain.code(), &plain.errOut)
 	}
 	_ = forwarding.Process.Signal(syscall.SIGHUP)
 	_ = first.Process.Signal(syscall.SIGHUP)
@@ -194,14 +194,14 @@ func TestStopTimeout(t *testing.T) {
 	t.Run("ends with KILL", func(t *testing.T) {
 		p, _, _ := stopping(t, "--stop-timeout=2s")
 		if p.code() != 128+9 || !p.stderrContains("COMMAND was killed: it had not ended 2s after TERM; --stop-timeout")() {
-			t.Errorf("code %d: %s", p.code(), &p.errOut)
+			t.Errorf("exit status %d, want 137 and a hint at --stop-timeout: %s", p.code(), &p.errOut)
 		}
 	})
 	t.Run("ends with the lock", func(t *testing.T) {
 		p, r, _ := stopping(t, "--ttl=3s", "--stop-timeout=1h")
 		r.Cut()
 		if p.code() != exit.LockLost || !p.stderrContains("COMMAND was killed")() {
-			t.Errorf("code %d: %s", p.code(), &p.errOut)
+			t.Errorf("exit status %d, want 76 and a note that COMMAND was killed: %s", p.code(), &p.errOut)
 		}
 	})
 }
@@ -210,7 +210,7 @@ func TestStopUsage(t *testing.T) {
 	t.Parallel()
 	for flag, want := range map[string]string{"--stop-timeout=0": "want 10ms or more", "--on-hup=reload": "want stop, forward or restart"} {
 		if p := peerElect(t, nil, flag, "x", "--", "true"); p.run() != exit.Usage || !p.stderrContains(want)() {
-			t.Errorf("%s: code %d: %s", flag, p.code(), &p.errOut)
+			t.Errorf("%s: exit status %d, want 64 and the reason: %s", flag, p.code(), &p.errOut)
 		}
 	}
 }
@@ -239,7 +239,7 @@ func TestElectWithBlockedStderr(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := p.code(); got != exit.LockLost {
-		t.Errorf("code %d, want %d", got, exit.LockLost)
+		t.Errorf("exit status %d, want %d", got, exit.LockLost)
 	}
 }
 
@@ -259,7 +259,7 @@ func TestElectOutlivesAMissingCommand(t *testing.T) {
 	}
 	install("/no/such/shell")
 	if p := peerElect(t, r, "--restart", "chief", "--", path); p.run() != exit.NotFound {
-		t.Errorf("with a wrong #! line: code %d: %s", p.code(), &p.errOut)
+		t.Errorf("with a wrong #! line: exit status %d, want 127: %s", p.code(), &p.errOut)
 	}
 
 	held, err := c.Acquire(t.Context(), "chief")
@@ -267,12 +267,12 @@ func TestElectOutlivesAMissingCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := peerElect(t, r, "--restart", "chief", "--", path).start()
-	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
+	testenv.Eventually(t, "the candidate campaigns", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
 	_ = os.Remove(path)
 	_ = held.Release(t.Context())
 	testenv.Eventually(t, "it retries", p.stderrContains("no such file or directory; retrying in"))
 	install("/bin/sh")
 	if p.code() != 0 || strings.Join(d.lines(), "") != "1" {
-		t.Errorf("code %d after %v: %s", p.code(), d.lines(), &p.errOut)
+		t.Errorf("exit status %d after the runs %v, want 0 after one run: %s", p.code(), d.lines(), &p.errOut)
 	}
 }

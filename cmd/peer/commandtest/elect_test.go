@@ -71,7 +71,7 @@ func TestElectOneAfterTheOther(t *testing.T) {
 	for i := range 3 {
 		all = append(all, peerElect(t, r, "--ttl", "1m", "--grace", "100ms", "chief", "--", "sh", "-c",
 			`trap 'exit 9' TERM; echo $PEER_LOCK_FENCE >>"$1"; echo $$ >>"$0"; while :; do sleep 0.02; done`, pids.path, fences.path).start())
-		testenv.Eventually(t, "it stands", func() bool {
+		testenv.Eventually(t, "the candidate campaigns", func() bool {
 			info := inspect(t, c, "chief")
 			return info.Holder != nil && len(info.Waiters) == i
 		})
@@ -83,11 +83,11 @@ func TestElectOneAfterTheOther(t *testing.T) {
 		t.Error("the first COMMAND runs while the second does")
 	}
 	if got := all[0].code(); got != 137 {
-		t.Errorf("the killed one ended with %d", got)
+		t.Errorf("the killed peer process exited with %d, want 137", got)
 	}
 	_ = all[1].Process.Signal(syscall.SIGTERM)
 	if got := all[1].code(); got != 9 {
-		t.Errorf("the second one ended with %d, want COMMAND's 9: %s", got, &all[1].errOut)
+		t.Errorf("the second peer process exited with %d, want COMMAND's 9: %s", got, &all[1].errOut)
 	}
 	third := pids.await(3)
 	if isRunning(second) {
@@ -95,13 +95,13 @@ func TestElectOneAfterTheOther(t *testing.T) {
 	}
 	_ = syscall.Kill(third, syscall.SIGKILL)
 	if got := all[2].code(); got != 137 {
-		t.Errorf("the third one ended with %d, want what became of its COMMAND", got)
+		t.Errorf("the third candidate exited with %d, want its COMMAND's status", got)
 	}
 	if len(pids.lines()) != 3 || fences.awaitFence(1) >= fences.awaitFence(2) || fences.awaitFence(2) >= fences.awaitFence(3) {
-		t.Errorf("COMMANDs %v, fences %v", pids.lines(), fences.lines())
+		t.Errorf("COMMANDs %v, fences %v, want three runs with increasing fences", pids.lines(), fences.lines())
 	}
 	if s := all[2].errOut.String(); !strings.Contains(s, "peer elect: elected chief, fence "+fences.lines()[2]+": sh runs here\n") {
-		t.Errorf("it says %q", s)
+		t.Errorf("stderr = %q, want the election message with the third fence", s)
 	}
 }
 
@@ -117,10 +117,10 @@ func TestElectStopsDaemons(t *testing.T) {
 		p := peerLock(t, r)
 		p.Args = []string{"peer", "elect", "--grace", "200ms", "office", "--", "sh", "-c", `setsid sh -c 'echo $$ >"$0"; '"$1" "$0" >/dev/null 2>&1 & while ! test -s "$0"; do sleep 0.01; done`, pids.path, daemon}
 		if got := p.run(); got != 0 {
-			t.Errorf("%s: code %d: %s", name, got, &p.errOut)
+			t.Errorf("%s: exit status %d, want 0: %s", name, got, &p.errOut)
 		}
 		if pid := pids.await(1); isRunning(pid) {
-			t.Errorf("%s: the daemon runs on", name)
+			t.Errorf("%s: the daemon is still running, want it stopped", name)
 			_ = syscall.Kill(pid, syscall.SIGKILL)
 		}
 	}
@@ -133,13 +133,13 @@ func TestElectStandsAgainAfterAFailure(t *testing.T) {
 	d := newLineLog(t)
 	p := peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $PEER_LOCK_FENCE >>"$0"; test $(wc -l <"$0") = 3 || exit 4`, d.path)
 	if got := p.run(); got != 0 {
-		t.Errorf("code %d: %s", got, &p.errOut)
+		t.Errorf("exit status %d, want 0: %s", got, &p.errOut)
 	}
 	if n := len(d.lines()); n != 3 || d.awaitFence(1) >= d.awaitFence(3) {
 		t.Errorf("fences %v, want 3", d.lines())
 	}
 	if n := strings.Count(p.errOut.String(), "COMMAND ended with 4; retrying in"); n != 2 {
-		t.Errorf("it says %s", &p.errOut)
+		t.Errorf("stderr = %s, want two retry messages", &p.errOut)
 	}
 }
 
@@ -154,18 +154,18 @@ func TestElectLeavesOthersTheirTurn(t *testing.T) {
 	bad.await(1)
 	good := newLineLog(t)
 	peerElect(t, r, "chief", "--", "sh", "-c", `echo 1 >>"$0"; exec sleep 60`, good.path).start()
-	testenv.Eventually(t, "the other one waits", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
+	testenv.Eventually(t, "the other candidate is in the queue", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
 	if err := os.WriteFile(gate, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	good.await(1)
-	testenv.Eventually(t, "the first one stands again", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
+	testenv.Eventually(t, "the first candidate is in the queue again", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
 	if n := len(bad.lines()); n != 1 {
-		t.Errorf("the one that fails ran %d times before the other", n)
+		t.Errorf("the failing candidate ran %d times before the other was elected, want 1", n)
 	}
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if got := p.code(); got != 143 {
-		t.Errorf("it ended with %d: %s", got, &p.errOut)
+		t.Errorf("peer exited with %d, want 143: %s", got, &p.errOut)
 	}
 }
 
@@ -186,15 +186,15 @@ func TestElectOutlivesRedis(t *testing.T) {
 	d.await(1 + outages)
 	_ = p.Process.Signal(syscall.SIGTERM) // COMMAND does not trap it
 	if got := p.code(); got != 143 {
-		t.Errorf("it ended with %d: %s", got, &p.errOut)
+		t.Errorf("peer exited with %d, want 143: %s", got, &p.errOut)
 	}
 	if n := len(d.lines()); n != 1+outages {
-		t.Errorf("COMMAND ran %d times", n)
+		t.Errorf("COMMAND ran %d times, want %d", n, 1+outages)
 	}
 	// Redis outages do not increase the candidate's backoff.
 	for _, m := range regexp.MustCompile(`retrying in (\S+)`).FindAllStringSubmatch(p.errOut.String(), -1) {
 		if pause, err := time.ParseDuration(m[1]); err != nil || pause > time.Second {
-			t.Errorf("it stands back for %s, want at most 1s", m[1])
+			t.Errorf("the retry delay is %s, want at most 1s", m[1])
 		}
 	}
 
@@ -202,7 +202,7 @@ func TestElectOutlivesRedis(t *testing.T) {
 	d.await(2 + outages)
 	r.Cut()
 	if got := p.code(); got != exit.LockLost {
-		t.Errorf("without --restart it ended with %d: %s", got, &p.errOut)
+		t.Errorf("without --restart peer exited with %d, want 76: %s", got, &p.errOut)
 	}
 }
 
@@ -229,10 +229,10 @@ func TestElectOutlivesPassword(t *testing.T) {
 	p.Stderr = said
 	p.start()
 	text := func() string { b, _ := os.ReadFile(said.Name()); return string(b) }
-	testenv.Eventually(t, "it is refused", func() bool { return strings.Contains(text(), "retrying in") })
+	testenv.Eventually(t, "peer reports the refusal", func() bool { return strings.Contains(text(), "retrying in") })
 	write("new")
 	if got := p.code(); got != 0 {
-		t.Errorf("got code %d: %s", got, text())
+		t.Errorf("exit status %d, want 0: %s", got, text())
 	}
 }
 
@@ -263,16 +263,16 @@ func TestElectElsewhereWhenLost(t *testing.T) {
 	}
 	q := peerElect(t, r, args...).start()
 	c := lockClient(t, r)
-	testenv.Eventually(t, "the other one stands", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
+	testenv.Eventually(t, "the other candidate is in the queue", func() bool { return len(inspect(t, c, "chief").Waiters) == 1 })
 	way.cut()
 	if got := q.code(); got != 4 {
-		t.Errorf("the other one ends with %d: %s", got, &q.errOut)
+		t.Errorf("the other peer process exited with %d, want 4: %s", got, &q.errOut)
 	}
 	if q.out.Len() > 0 {
-		t.Errorf("alive when the other one was elected: %s of %v", strings.Fields(q.out.String()), pids)
+		t.Errorf("processes %s of %v were alive when the next holder started, want none", strings.Fields(q.out.String()), pids)
 	}
 	if got := p.code(); got != exit.LockLost {
-		t.Errorf("the first one ends with %d, want %d", got, exit.LockLost)
+		t.Errorf("the first peer process exited with %d, want %d", got, exit.LockLost)
 	}
 }
 
@@ -348,7 +348,7 @@ func TestElectHeedsSignals(t *testing.T) {
 	d.await(1)
 	_ = p.Process.Signal(syscall.SIGINT)
 	if got := p.code(); got != 5 {
-		t.Errorf("while it runs: code %d: %s", got, &p.errOut)
+		t.Errorf("signal while COMMAND runs: exit status %d, want 5: %s", got, &p.errOut)
 	}
 	// A signal during the backoff also makes peer exit.
 	p = peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $$ >>"$0"; exit 5`, d.path).start()
@@ -357,13 +357,13 @@ func TestElectHeedsSignals(t *testing.T) {
 	start := time.Now()
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if got := p.code(); got != 143 && got != 5 { // 5 if the signal arrived before peer saw COMMAND exit
-		t.Errorf("while it stands back: code %d: %s", got, &p.errOut)
+		t.Errorf("signal during backoff: exit status %d, want 143 or 5: %s", got, &p.errOut)
 	}
 	if took := time.Since(start); took > 10*time.Second {
-		t.Errorf("while it stands back: took %v", took)
+		t.Errorf("signal during backoff: exiting took %v, want at most 10s", took)
 	}
 	if n := len(d.lines()); n != 4 {
-		t.Errorf("COMMAND ran %d times", n)
+		t.Errorf("COMMAND ran %d times, want 4", n)
 	}
 }
 
@@ -408,7 +408,7 @@ func TestElectLeadsAloneAfterARefusal(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := io.ReadFull(conn, answer); string(answer) != "+OK\r\n" {
-			t.Fatalf("%q, %v", answer, err)
+			t.Fatalf("Redis replied %q, %v, want +OK", answer, err)
 		}
 	}
 	first, err := c.Acquire(t.Context(), "chief", lockclient.WithTTL(time.Minute))
@@ -428,7 +428,7 @@ func TestElectLeadsAloneAfterARefusal(t *testing.T) {
 	waits := func() bool { return len(inspect(t, c, "chief").Waiters) == 1 }
 	testenv.Eventually(t, "it waits", waits)
 	rights("-eval -evalsha")
-	testenv.Eventually(t, "it is refused", func() bool { fi, err := says.Stat(); return err == nil && fi.Size() > 0 })
+	testenv.Eventually(t, "peer reports the refusal", func() bool { fi, err := says.Stat(); return err == nil && fi.Size() > 0 })
 	rights("+@all")
 	testenv.Eventually(t, "it waits again", waits)
 	if err := first.Release(t.Context()); err != nil {
@@ -440,7 +440,7 @@ func TestElectLeadsAloneAfterARefusal(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n := len(d.lines()); n != 2 {
-		t.Error("another leads while its COMMAND still stops")
+		t.Error("another candidate leads while the old COMMAND is still stopping")
 	}
 }
 
@@ -465,14 +465,14 @@ func TestWaitsForItsRedisAndAgent(t *testing.T) {
 		defer said.Close()
 		p.Stderr = said
 		p.start()
-		testenv.Eventually(t, "it has tried", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "until it answers") })
+		testenv.Eventually(t, "peer reports that it is waiting", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "until it answers") })
 	}
 	testenv.Eventually(t, "elect has tried", elect.stderrContains("retrying in"))
 	r.Heal()
 	a := startAgent(t, "a", func(c *agent.Config) { c.HTTP.Addr = addr })
 	sendEvent(t, a, "deploy", "v1") // sent before `peer watch` reconnects
 	if code := elect.code(); code != 0 {
-		t.Errorf("elect: code %d: %s", code, &elect.errOut)
+		t.Errorf("elect: exit status %d, want 0: %s", code, &elect.errOut)
 	}
 	testenv.Eventually(t, "all have run", func() bool { return len(d.lines()) == 3 })
 }

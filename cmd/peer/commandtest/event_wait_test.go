@@ -46,26 +46,26 @@ func TestEventWait(t *testing.T) {
 		{"nobody", "", 2, "a  no handler\n"},
 	} {
 		if code, out, said := eventWait(t, a, "1m", tt.name, tt.payload); code != tt.code || out != tt.out {
-			t.Errorf("%s: code %d: %.200q %s", tt.payload, code, out, said)
+			t.Errorf("%s: exit status %d, stdout %.200q, stderr: %s; want %d and %.200q", tt.payload, code, out, said, tt.code, tt.out)
 		}
 	}
 	if got, _ := os.ReadFile(runs); len(got) != 5 {
-		t.Errorf("%d runs for 5 events", len(got))
+		t.Errorf("the handler ran %d times, want 5", len(got))
 	}
 
 	var doc struct{ Answers []api.Answer }
 	_, out, _ := eventWait(t, a, "1m", "-o", "json", "reply", `printf '\033[1m'`)
 	if err := json.Unmarshal([]byte(out), &doc); err != nil || len(doc.Answers) != 1 || !doc.Answers[0].OK() || doc.Answers[0].Output != "\x1b[1m" {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("decoding the output: %v, want one successful answer with the raw output: %s", err, out)
 	}
 	if code, out, _ := eventWait(t, a, "50ms", "reply", "sleep 1"); code != 2 || out != "a  timed out\n" {
-		t.Errorf("code %d: %q", code, out)
+		t.Errorf("exit status %d, want 2 and a timeout: %q", code, out)
 	}
 	if code, out, _ := eventWait(t, a, "1m", "quiet", "kill -9 "+strconv.Itoa(quiet.Process.Pid)+"; sleep 60"); code != 2 || out != "a  no handler  a handler has stopped or skipped the event\n" {
-		t.Errorf("code %d: %q", code, out)
+		t.Errorf("exit status %d, want 2 and \"no handler\": %q", code, out)
 	}
 	if code, _, said := eventWait(t, a, "0", "reply"); code != 64 || !strings.Contains(said, "more than 0") {
-		t.Errorf("code %d: %s", code, said)
+		t.Errorf("exit status %d, want 64 and the reason: %s", code, said)
 	}
 }
 
@@ -82,6 +82,6 @@ func TestEventWaitUnderALock(t *testing.T) {
 	}
 	awaitSubscribers(t, a, 2)
 	if code, out, said := eventWait(t, a, "1m", "roll"); code != 0 || out != "a  exit 0\n    alone\n    alone\n" {
-		t.Errorf("code %d: %q %s", code, out, said)
+		t.Errorf("exit status %d, want 0 and the output of both handlers: %q %s", code, out, said)
 	}
 }

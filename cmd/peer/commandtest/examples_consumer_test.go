@@ -105,7 +105,7 @@ func TestExampleShardedConsumer(t *testing.T) {
 
 	_ = stale.Process.Signal(syscall.SIGCONT)
 	if code := stale.code(); code != exit.LockLost || !stale.stderrContains("is stale")() {
-		t.Errorf("the stale writer ended with %d: %s", code, &stale.errOut)
+		t.Errorf("the stale writer exited with %d, want 76 and \"is stale\": %s", code, &stale.errOut)
 	}
 	if late := m.worker(); late.run() != exit.LockLost || late.out.Len() > 0 {
 		t.Errorf("a worker with a stale fence has started: %s%s", &late.out, &late.errOut)

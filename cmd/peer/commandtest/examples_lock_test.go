@@ -112,5 +112,5 @@ func TestExampleRollingRestartOfTwo(t *testing.T) {
 		})
 		putFile(t, dir, "restart."+began.lines()[back], "")
 	}
-	testenv.Eventually(t, "all are back", func() bool { return inRotation(4) })
+	testenv.Eventually(t, "all instances are back in rotation", func() bool { return inRotation(4) })
 }

@@ -72,7 +72,7 @@ func TestRollingRestartStopsAtACrashingVersion(t *testing.T) {
 
 	fixed.Store(true)
 	testenv.Eventually(t, "the second host is restarted", func() bool { return len(restarted.lines()) == 2 })
-	testenv.Eventually(t, "both are back", func() bool { return inRotation(restarted.lines()[1]) == 2 })
+	testenv.Eventually(t, "all instances are back in rotation", func() bool { return inRotation(restarted.lines()[1]) == 2 })
 }
 
 // The other host's instance is in the warning state, as it would be after a crash. The script then

@@ -106,7 +106,7 @@ func copyExample(t testing.TB, dir, path string, values ...string) string {
 	s := string(b)
 	for i := 0; i < len(values); i += 2 {
 		if !strings.Contains(s, values[i]) {
-			t.Fatalf("%s: no %s", path, values[i])
+			t.Fatalf("%s does not contain %s", path, values[i])
 		}
 		s = strings.ReplaceAll(s, values[i], values[i+1])
 	}
@@ -272,7 +272,7 @@ func TestExampleHAProxyLastInstance(t *testing.T) {
 	gone := time.Now()
 	awaitBackends(t, addr, "503 Service Unavailable")
 	if took := time.Since(gone); took > 20*time.Second {
-		t.Errorf("it got traffic for %v", took)
+		t.Errorf("the deregistered instance got traffic for %v, want at most 20s", took)
 	}
 }
 
@@ -303,7 +303,7 @@ func TestExampleHAProxyReloads(t *testing.T) {
 		cmd := exec.Command("/bin/sh", "-c", reload) // HAProxy may miss an early signal
 		cmd.Dir = dir
 		if out, err := cmd.CombinedOutput(); err != nil || reload == "" {
-			t.Fatalf("%q: %v: %s", reload, err, out)
+			t.Fatalf("the reload command %q failed: %v: %s", reload, err, out)
 		}
 		assertBackendsStay(t, addr, time.Second, "a", "b")
 	}
@@ -349,7 +349,7 @@ func TestExampleHAProxyAtSize(t *testing.T) {
 				return fmt.Sprint(len(servers), out)
 			}
 			all := strconv.Itoa(n) + " "
-			testenv.Eventually(t, "HAProxy has them all", func() bool { return strings.HasPrefix(addressed(), all) })
+			testenv.Eventually(t, "HAProxy lists all instances", func() bool { return strings.HasPrefix(addressed(), all) })
 			first := addressed()
 			for range 3 { // wait through three more DNS lookups
 				time.Sleep(time.Second)
@@ -392,7 +392,7 @@ func TestExampleTraefik(t *testing.T) {
 	back := time.Now()
 	awaitBackends(t, addr, "a")
 	if took := time.Since(back); took > 10*time.Second {
-		t.Errorf("Traefik follows %v after its agent is back", took)
+		t.Errorf("Traefik updated %v after its agent was back, want at most 10s", took)
 	}
 }
 
@@ -473,7 +473,7 @@ func TestExampleUnit(t *testing.T) {
 	}
 	start := regexp.MustCompile(`(?m)^ExecStart=/usr/bin/peer (.*) web -- /\S+/reload-nginx \S+$`).FindSubmatch(unit)
 	if start == nil {
-		t.Fatal("no ExecStart")
+		t.Fatal("the unit has no matching ExecStart line")
 	}
 	at, _, _ := startTwoBackends(t, func(*agent.Config) {})
 	ran := filepath.Join(t.TempDir(), "ran")
@@ -524,7 +524,7 @@ func awaitTargets(t *testing.T, addr string, want ...string) {
 			return
 		}
 		if time.Now().After(end) {
-			t.Fatalf("it scrapes %q, want %q", got, want)
+			t.Fatalf("Prometheus scrapes %q, want %q", got, want)
 		}
 	}
 }
@@ -564,7 +564,7 @@ func TestExamplePrometheus(t *testing.T) {
 	awaitTargets(t, addr, "peer a passing", "peer b passing")
 	// The changes in b's health must not have created new time series.
 	if n := countSeries(addr, `count_over_time(up{service="web"}[1h])`); n != 2 {
-		t.Errorf("%d time series for two instances", n)
+		t.Errorf("%d time series for two instances, want 2", n)
 	}
 }
 
@@ -595,7 +595,7 @@ func TestExampleAlerts(t *testing.T) {
 	cmd := exec.Command(requireTool(t, "promtool"), "test", "rules", "alerts_test.yml")
 	cmd.Dir = "../examples/prometheus"
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("the alert tests failed: %v: %s", err, out)
 	}
 }
 
@@ -626,7 +626,7 @@ func TestExampleDashboard(t *testing.T) {
 		}
 	}
 	if err := json.Unmarshal(raw, &board); err != nil || len(board.Panels) < 10 {
-		t.Fatalf("%d panels, %v", len(board.Panels), err)
+		t.Fatalf("the dashboard has %d panels (error %v), want at least 10", len(board.Panels), err)
 	}
 	for _, p := range board.Panels {
 		for _, q := range p.Targets {
@@ -654,7 +654,7 @@ func TestRollingRestartAfterAFailedRestart(t *testing.T) {
 	cmd := exec.CommandContext(ctx, copyExample(t, dir, "rolling-restart/restart-web"))
 	cmd.Env = append(os.Environ(), socket, "PAUSE=0.1", "MIN_HEALTHY=0", "RESTART=sh "+restart, fmt.Sprintf("HEALTH=http://127.0.0.1:%d/healthz", web.port))
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("the restart script failed: %v: %s", err, out)
 	}
 }
 
@@ -678,7 +678,7 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 		return strings.Contains(string(out), "restarted")
 	}
 	if !restarts(os.Getenv("PATH")) {
-		t.Error("an instance that is out is not restarted")
+		t.Error("the script did not restart an instance that is already out of rotation")
 	}
 	if _, out, _ := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "services", "-o", "json", "web"); !strings.Contains(out, `"draining":true`) {
 		t.Errorf("the operator's drain has ended: %s", out)
@@ -691,7 +691,7 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 		t.Fatal(err)
 	}
 	if restarts(dir + ":" + os.Getenv("PATH")) {
-		t.Error("restarted without knowing of the other instances")
+		t.Error("the script restarted the instance without knowing the state of the others")
 	}
 	drainWeb(t, startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()}; web.announceWeb(c) }), false)
 	testenv.Eventually(t, "b is seen draining", func() bool {
@@ -699,6 +699,6 @@ func TestRollingRestartAsksFirst(t *testing.T) {
 		return strings.Count(out, `"draining":true`) == 2
 	})
 	if restarts(os.Getenv("PATH")) {
-		t.Error("restarted while another instance is out")
+		t.Error("the script restarted the instance while another was out of rotation")
 	}
 }

@@ -39,7 +39,7 @@ func (e *electionCluster) handover(host string, args ...string) *process {
 func (e *electionCluster) assertRefused(p *process, reason string, leader term) {
 	e.Helper()
 	if code := p.run(); code != exit.Negative || !p.stderrContains(reason)() || p.out.Len() > 0 {
-		e.Errorf("%v: code %d: %s%s", p.Args, code, &p.out, &p.errOut)
+		e.Errorf("%v: exit status %d, want exit.Negative and only the reason: %s%s", p.Args, code, &p.out, &p.errOut)
 	}
 	if leader.pid != 0 && !isRunning(leader.pid) {
 		e.Errorf("%v has stopped the leader", p.Args)
@@ -50,7 +50,7 @@ func (e *electionCluster) assertRefused(p *process, reason string, leader term) 
 func (e *electionCluster) assertHandover(p *process, host string, leader term) term {
 	e.Helper()
 	if code := p.run(); code != exit.OK || isRunning(leader.pid) {
-		e.Fatalf("%v: code %d, the old leader runs: %v: %s", p.Args, code, isRunning(leader.pid), &p.errOut)
+		e.Fatalf("%v: exit status %d, old leader running = %v, want 0 and false: %s", p.Args, code, isRunning(leader.pid), &p.errOut)
 	}
 	return e.awaitRunningOn(0, host, leader)
 }
@@ -67,13 +67,13 @@ func TestHandoverWithoutAgent(t *testing.T) {
 	e.awaitStandbys(2)
 	e.assertRefused(e.handover("", "work", "--to=d"), "d is not a standby", leader)
 	if p := e.handover("", "work", "--to=a"); p.run() != exit.OK || !strings.HasPrefix(p.out.String(), "a leads work already") || !isRunning(leader.pid) {
-		t.Errorf("to the leader itself: %s%s", &p.out, &p.errOut)
+		t.Errorf("handover to the current leader printed %s%s, want success and the leader left running", &p.out, &p.errOut)
 	}
 
 	p := e.handover("", "work")
 	second := e.assertHandover(p, "b", leader)
 	if want := fmt.Sprintf("b leads work, fence %d; a has stepped down\n", second.fence); p.out.String() != want {
-		t.Errorf("got %q, want %q", &p.out, want)
+		t.Errorf("peer handover's output = %q, want %q", &p.out, want)
 	}
 	testenv.Eventually(t, "the old leader tells why", a.stderrContains("an operator has asked for a handover"))
 
@@ -81,7 +81,7 @@ func TestHandoverWithoutAgent(t *testing.T) {
 	p = e.handover("", "work", "--to=a", "-o=json")
 	third := e.assertHandover(p, "a", second)
 	if want := fmt.Sprintf(`{"name":"work","node":"a","fence":%d,"previous_node":"b","previous_fence":%d}`+"\n", third.fence, second.fence); p.out.String() != want {
-		t.Errorf("got %q, want %q", &p.out, want)
+		t.Errorf("peer handover's output = %q, want %q", &p.out, want)
 	}
 	if c.stderrContains("elected")() {
 		t.Error("the standby ahead of the successor has run COMMAND")
@@ -139,13 +139,13 @@ func TestHandoverWithdrawsItsRequest(t *testing.T) {
 	e.awaitStandbys(1)
 	a.suspend()
 	if p := e.handover("", "work", "--wait=200ms"); p.run() != exit.Timeout || !p.stderrContains("timed out after 200ms")() || requested() {
-		t.Errorf("after --wait: code %d, still requested: %v: %s", p.code(), requested(), &p.errOut)
+		t.Errorf("after --wait: exit status %d, still requested = %v, want 75 and false: %s", p.code(), requested(), &p.errOut)
 	}
 	p := e.handover("", "work").start()
 	testenv.Eventually(t, "the request is posted", requested)
 	_ = p.Process.Signal(syscall.SIGINT)
 	if p.code() != exit.Signal+int(syscall.SIGINT) || requested() {
-		t.Errorf("after INT: code %d, still requested: %v: %s", p.code(), requested(), &p.errOut)
+		t.Errorf("after INT: exit status %d, still requested = %v, want 130 and false: %s", p.code(), requested(), &p.errOut)
 	}
 }
 
@@ -160,10 +160,10 @@ func TestPriority(t *testing.T) {
 	time.Sleep(rules.PreemptAfter / 2)    // keeps the wait below from timing out on a busy machine
 	high := e.awaitRunningOn(0, "b", low)
 	if took := time.Since(started); took < rules.PreemptAfter {
-		t.Errorf("the leader was preempted after %v", took)
+		t.Errorf("the leader was preempted after %v, want at least %v", took, rules.PreemptAfter)
 	}
 	if !a.stderrContains("b is waiting with priority 5")() || ahead.stderrContains("elected")() {
-		t.Errorf("the leader says\n%sand the standby with the same priority\n%s", &a.errOut, &ahead.errOut)
+		t.Errorf("want the leader to name b's priority, and the other standby not elected; leader:\n%sstandby:\n%s", &a.errOut, &ahead.errOut)
 	}
 	e.awaitStandbys(2)
 	e.assertRefused(e.handover("", "work"), "b has the priority 5 and would take work back", high)

@@ -56,7 +56,7 @@ var markup = regexp.MustCompile(`(?m)^\.[A-Z]+|\\f[BIRP]|\\&|\\\(bu 2|[-\\:\s\x6
 func TestManPages(t *testing.T) {
 	dir := t.TempDir()
 	if code, _, said := runInProcess(t, nil, "man", dir); code != 0 {
-		t.Fatalf("exit %d: %s", code, said)
+		t.Fatalf("exit status %d, want 0: %s", code, said)
 	}
 	read := func(name string) string {
 		page, err := os.ReadFile(filepath.Join(dir, name))
@@ -76,6 +76,6 @@ func TestManPages(t *testing.T) {
 	}
 	checkPinned(t, "testdata/peer-tags-set.1", read("man1/peer-tags-set.1"))
 	if page := read("man7/peer-start.7"); !strings.Contains(page, ".SH NAME") || !strings.Contains(page, "Three hosts") {
-		t.Errorf("the man page of a topic:\n%s", page)
+		t.Errorf("peer-start.7 lacks its NAME section or its text:\n%s", page)
 	}
 }

@@ -30,12 +30,12 @@ func TestHistoryTurnedOff(t *testing.T) {
 		}
 		p := peerLock(t, r, "--config", file, name, "--", "true")
 		if code := p.run(); code != 0 || p.errOut.String() != "" {
-			t.Errorf("%s: got code %d: %s", name, code, &p.errOut)
+			t.Errorf("%s: exit status %d, want 0 and no stderr: %s", name, code, &p.errOut)
 		}
 	}
 	runs, _, err := lockClient(t, r).History(t.Context(), lockclient.HistoryQuery{})
 	if err != nil || len(runs) != 1 || runs[0].Name != "on" || runs[0].Node != "here" {
-		t.Errorf("got %+v, %v", runs, err)
+		t.Errorf("History = %+v, %v, want only the run \"on\" on the node \"here\"", runs, err)
 	}
 }
 
@@ -61,7 +61,7 @@ func TestLockWithAnAgentWithoutHistory(t *testing.T) {
 
 	p := peerLock(t, nil, "--addr", old.Listener.Addr().String(), "demo", "--", "true")
 	if code := p.run(); code != 0 || p.errOut.String() != "" {
-		t.Errorf("got code %d: %s", code, &p.errOut)
+		t.Errorf("exit status %d, want 0 and no stderr: %s", code, &p.errOut)
 	}
 	if n := reports.Load(); n < 1 || n > 2 {
 		t.Errorf("%d reports, want the start and the end at most", n)

@@ -114,12 +114,12 @@ func TestOneLockInFourLanguages(t *testing.T) {
 	last := held.Fence()
 	for i, p := range all {
 		if got := p.code(); got != 0 {
-			t.Errorf("%s ends with %d: %s%s", order[i], got, &p.out, &p.errOut)
+			t.Errorf("%s exited with %d, want 0: %s%s", order[i], got, &p.out, &p.errOut)
 		}
 	}
 	lines := d.lines()
 	if len(lines) != 2*len(order) {
-		t.Fatalf("the log has %v", lines)
+		t.Fatalf("the log has %v, want two lines for each client", lines)
 	}
 	for i, who := range order {
 		in, fence, _ := strings.Cut(lines[2*i], "-in-")
@@ -160,7 +160,7 @@ func TestKilledOverHTTP(t *testing.T) {
 			t.Fatal(err)
 		}
 		if took := time.Since(start); took > tt.within {
-			t.Errorf("%s: the next one had it after %v", tt.language, took)
+			t.Errorf("%s: the next holder got the lock after %v, want at most %v", tt.language, took, tt.within)
 		}
 		_ = l.Release(t.Context())
 	}
@@ -178,26 +178,26 @@ func TestTakenByForceOverHTTP(t *testing.T) {
 		d := newLineLog(t)
 		p := httpLockClient(t, addr, language, language, "sh", "-c", `echo $$ >>"$0"; exec sleep 60`, d.path).start()
 		work := d.await(1)
-		testenv.Eventually(t, "the agent listens", func() bool { return r.Listeners() == 1 })
+		testenv.Eventually(t, "the agent has subscribed to Redis", func() bool { return r.Listeners() == 1 })
 		if _, err := c.ForceRelease(t.Context(), language); err != nil {
 			t.Fatal(err)
 		}
 		if got := p.code(); got != exit.LockLost {
-			t.Errorf("%s ends with %d: %s", language, got, &p.errOut)
+			t.Errorf("%s exited with %d, want 76: %s", language, got, &p.errOut)
 		}
 		if isRunning(work) {
-			t.Errorf("%s: its work goes on", language)
+			t.Errorf("%s: the job is still running after the forced release", language)
 		}
 	}
 	// The shell client exits with status 75 if there is no agent, or if Redis is down.
 	p := httpLockClient(t, freeAddr(), "shell", "demo", "true")
 	if got := p.run(); got != 75 {
-		t.Errorf("no agent: code %d: %s", got, &p.errOut)
+		t.Errorf("no agent: exit status %d, want 75: %s", got, &p.errOut)
 	}
 	r.Kill()
 	p = httpLockClient(t, addr, "shell", "demo", "true")
 	if got := p.run(); got != 75 || !strings.Contains(p.errOut.String(), "urn:peer:error:redis") {
-		t.Errorf("no Redis: code %d: %s", got, &p.errOut)
+		t.Errorf("no Redis: exit status %d, want 75 and a Redis error: %s", got, &p.errOut)
 	}
 }
 
@@ -222,7 +222,7 @@ func TestLockNamesInEveryFace(t *testing.T) {
 	for _, name := range []string{".", "..", "...", "a/b", "/", "a/../b", "./a", "a//b", " x", "a b ", "%2E", "a?b#c", "{x}", "hold", "ü"} {
 		lease, err := over.Acquire(t.Context(), name, api.LockOptions{})
 		if err != nil {
-			t.Errorf("%q over HTTP: %v", name, err)
+			t.Errorf("Acquire(%q) over HTTP failed: %v", name, err)
 			continue
 		}
 		if info := inspect(t, direct, name); info.Fence != lease.Fence || info.Holder == nil {
@@ -232,19 +232,19 @@ func TestLockNamesInEveryFace(t *testing.T) {
 			t.Errorf("%q: renew over HTTP: %v", name, err)
 		}
 		if l, err := over.Lock(t.Context(), name); err != nil || l.Name != name || l.Holder == nil {
-			t.Errorf("%q: look over HTTP: %+v, %v", name, l, err)
+			t.Errorf("Lock(%q) over HTTP = %+v, %v, want a held lock of that name", name, l, err)
 		}
 		if p := verb("lock", "--wait", "0", name, "--", "true"); p.run() != exit.Timeout {
-			t.Errorf("peer lock %q beside the holder: got %s", name, &p.errOut)
+			t.Errorf("peer lock %q did not time out on a held lock: %s", name, &p.errOut)
 		}
 		if p := verb("locks", "-o", "name", name); p.run() != 0 || strings.TrimSpace(p.out.String()) != strings.TrimSpace(name) {
-			t.Errorf("peer locks %q: got %q %s", name, &p.out, &p.errOut)
+			t.Errorf("peer locks %q: got %q %s, want the name", name, &p.out, &p.errOut)
 		}
 		if p := verb("unlock", "--force", name); p.run() != 0 {
-			t.Errorf("peer unlock %q: %s", name, &p.errOut)
+			t.Errorf("peer unlock %q failed: %s", name, &p.errOut)
 		}
 		if p := verb("lock", "--wait", "0", name, "--", "true"); p.run() != 0 {
-			t.Errorf("peer lock %q: %s", name, &p.errOut)
+			t.Errorf("peer lock %q failed: %s", name, &p.errOut)
 		}
 	}
 }
@@ -275,7 +275,7 @@ func TestLeaseEndsWithItsProcess(t *testing.T) {
 	awaitNumber(t, dir+"/pid")
 	time.Sleep(300 * time.Millisecond) // curl has exited; allow time for a premature release
 	if inspect(t, c, "demo").Holder == nil {
-		t.Fatal("the lease ended with curl")
+		t.Fatal("the lease ended when curl exited, want it to last until the shell exits")
 	}
 	_ = p.Process.Kill()
 	began := time.Now()
@@ -283,7 +283,7 @@ func TestLeaseEndsWithItsProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	if took := time.Since(began); took > 10*time.Second {
-		t.Errorf("the next one has it after %v", took)
+		t.Errorf("the next holder got the lock after %v, want at most 10s", took)
 	} else {
 		t.Logf("the next one has it after %v", took)
 	}

@@ -41,7 +41,7 @@ func TestAsProcessOne(t *testing.T) {
 			p.Args = append([]string{"unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "peer"}, tt.args...)
 			p.Env = append(p.Env, "PEER_HTTP_ADDR=")
 			p.start()
-			testenv.Eventually(t, "it runs", func() bool { return strings.Contains(p.errOut.String(), tt.ready) })
+			testenv.Eventually(t, "peer is ready", func() bool { return strings.Contains(p.errOut.String(), tt.ready) })
 			one := childrenOf(p.Process.Pid)[0]
 			own := len(childrenOf(one))
 
@@ -52,7 +52,7 @@ func TestAsProcessOne(t *testing.T) {
 			testenv.Eventually(t, "the orphans are reaped", func() bool { return len(childrenOf(one)) == own })
 			_ = syscall.Kill(one, syscall.SIGTERM)
 			if code := p.code(); code != tt.code {
-				t.Errorf("exit %d, want %d: %s", code, tt.code, &p.errOut)
+				t.Errorf("exit status %d, want %d: %s", code, tt.code, &p.errOut)
 			}
 		})
 	}

@@ -97,29 +97,29 @@ func TestLockWithoutThePassword(t *testing.T) {
 	}
 	p := run("lock", "demo", "--", "sh", "-c", `echo $PEER_LOCK_NAME $((PEER_LOCK_FENCE > 0)); exit 7`)
 	if got := p.run(); got != 7 || p.out.String() != "demo 1\n" {
-		t.Errorf("got %d, %q: %s", got, &p.out, &p.errOut)
+		t.Errorf("exit status %d, want 7 and \"demo 1\"; stdout %q, stderr: %s", got, &p.out, &p.errOut)
 	}
 	// With a different prefix, the agent would take the wrong lock, so the command fails instead.
 	for _, file := range []string{dir + "/peer.yaml", os.DevNull} {
 		p = run("lock", "demo", "--", "true")
 		p.Env = append(p.Env, "PEER_HTTP_ADDR=", "PEER_CONFIG="+file, "PEER_REDIS_PREFIX=other:")
 		if got := p.run(); got != exit.Config {
-			t.Errorf("with another prefix and %s: code %d: %s", file, got, &p.errOut)
+			t.Errorf("with another prefix and %s: exit status %d, want 78: %s", file, got, &p.errOut)
 		}
 	}
 	p = run("elect", "office", "--", "sh", "-c", "sleep 30").start()
-	testenv.Eventually(t, "it holds", func() bool { return inspect(t, c, "office").Holder != nil })
+	testenv.Eventually(t, "the lock is held", func() bool { return inspect(t, c, "office").Holder != nil })
 	if h := inspect(t, c, "office").Holder; h.Via != "agent" || h.PID != p.Process.Pid || h.Command != "sh" {
 		t.Errorf("held by %+v, want process %d by the agent", h, p.Process.Pid)
 	}
 	locks := run("locks", "office")
 	if got := locks.run(); got != 0 || !strings.Contains(locks.out.String(), " agent ") {
-		t.Errorf("peer locks: %d: %s%s", got, &locks.out, &locks.errOut)
+		t.Errorf("peer locks: exit status %d, want 0 and a lock held through the agent: %s%s", got, &locks.out, &locks.errOut)
 	}
 	for _, args := range [][]string{{"--wait", "0"}, {"--wait", "300ms"}} {
 		try := run(append(append([]string{"lock"}, args...), "office", "--", "true")...)
 		if got := try.run(); got != exit.Timeout || !strings.Contains(try.errOut.String(), "held by a (pid ") {
-			t.Errorf("%v beside it: %d: %s", args, got, &try.errOut)
+			t.Errorf("%v on the held lock: exit status %d, want 75 and the holder: %s", args, got, &try.errOut)
 		}
 	}
 	// After a forced release, peer stops COMMAND and reports the reason.
@@ -127,17 +127,17 @@ func TestLockWithoutThePassword(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), "released by force") {
-		t.Errorf("taken by force: %d: %s", got, &p.errOut)
+		t.Errorf("after a forced release: exit status %d, want 76 and the reason: %s", got, &p.errOut)
 	}
 	watch := run("watch", "--once", "--lock", "reload", "web", "--", "sh", "-c", `cat >/dev/null; echo $PEER_LOCK_NAME`)
 	if got := watch.run(); got != 0 || watch.out.String() != "reload\n" {
-		t.Errorf("peer watch: %d, %q: %s", got, &watch.out, &watch.errOut)
+		t.Errorf("peer watch: exit status %d, stdout %q, want 0 and reload: %s", got, &watch.out, &watch.errOut)
 	}
 	// A user who sets a Redis URL explicitly does not fall back to the agent.
 	own := run("lock", "demo", "--", "true")
 	own.Env = append(own.Env, "PEER_REDIS_URL=redis://"+r.Addr())
 	if got := own.run(); got != exit.Config || !strings.Contains(own.errOut.String(), "permission denied") {
-		t.Errorf("a URL of one's own with a password that is not: %d: %s", got, &own.errOut)
+		t.Errorf("own Redis URL with an unreadable password: exit status %d, want 78 and permission denied: %s", got, &own.errOut)
 	}
 }
 
@@ -166,7 +166,7 @@ func TestLockWhereTheAgentDoes(t *testing.T) {
 	run := func(env string, args ...string) string {
 		p := command(env, args...)
 		if got := p.run(); got != 0 {
-			t.Errorf("%v: got code %d: %s", args, got, &p.errOut)
+			t.Errorf("%v: exit status %d, want 0: %s", args, got, &p.errOut)
 		}
 		return p.out.String()
 	}
@@ -182,7 +182,7 @@ func TestLockWhereTheAgentDoes(t *testing.T) {
 				_ = c.Do(t.Context(), "demo", func(ctx context.Context, _ *lockclient.Lock) error { <-ctx.Done(); return nil })
 			}()
 		}
-		testenv.Eventually(t, "it is held", func() bool { return inspect(t, c, "demo").Holder != nil })
+		testenv.Eventually(t, "the lock is held", func() bool { return inspect(t, c, "demo").Holder != nil })
 	}
 	taken := func(want, env string, args ...string) {
 		t.Helper()
@@ -265,10 +265,10 @@ func TestLockOutlivesNoAgent(t *testing.T) {
 			t.Fatal(err)
 		}
 		if isRunning(pid) {
-			t.Errorf("%s: COMMAND runs when the next has the lock", name)
+			t.Errorf("%s: COMMAND is still running when the next holder has the lock", name)
 		}
 		if got := p.code(); got != exit.LockLost {
-			t.Errorf("%s: got %d, want %d: %s", name, got, exit.LockLost, &p.errOut)
+			t.Errorf("%s: exit status %d, want %d: %s", name, got, exit.LockLost, &p.errOut)
 		}
 		_ = next.Release(t.Context())
 	}
@@ -293,15 +293,15 @@ func TestWaitOutlivesTheAgent(t *testing.T) {
 		a := startAgent(t, "a", config)
 		waiters := func() int { return len(inspect(t, c, name).Waiters) }
 		p := peerLock(t, nil, "--wait", "1m", name, "--", "echo", "ran").viaAgent(a.HTTPAddr()).start()
-		testenv.Eventually(t, "it waits", func() bool { return waiters() == 1 })
+		testenv.Eventually(t, "peer is in the lock's queue", func() bool { return waiters() == 1 })
 		guardOf(t, p.Process.Pid) // a guard shows that peer knows it is queued
 		end(a)
 		testenv.Eventually(t, "the agent has left the queue", func() bool { return waiters() == 0 })
 		startAgent(t, "a", config)
-		testenv.Eventually(t, "it waits again", func() bool { return waiters() == 1 })
+		testenv.Eventually(t, "peer is in the lock's queue again", func() bool { return waiters() == 1 })
 		_ = held.Release(t.Context())
 		if got := p.code(); got != 0 || p.out.String() != "ran\n" {
-			t.Errorf("%s: got %d, %q: %s", name, got, &p.out, &p.errOut)
+			t.Errorf("%s: exit status %d, want 0 and \"ran\"; stdout %q, stderr: %s", name, got, &p.out, &p.errOut)
 		}
 	}
 }
@@ -329,7 +329,7 @@ func TestWaitForStoppingAgent(t *testing.T) {
 		stopping.Store(true)
 		p := peerLock(t, nil, "--wait", wait, "demo", "--", "true").viaAgent(s.Listener.Addr().String())
 		if got := p.run(); got != want {
-			t.Errorf("--wait %s: got %d, want %d: %s", wait, got, want, &p.errOut)
+			t.Errorf("--wait %s: exit status %d, want %d: %s", wait, got, want, &p.errOut)
 		}
 	}
 }
@@ -359,7 +359,7 @@ func TestLockKeptByAnOrphan(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if _, err := c.Acquire(ctx, "demo"); err != nil {
-		t.Errorf("after its end: %v", err)
+		t.Errorf("Acquire after the orphan exited: %v", err)
 	}
 }
 
@@ -376,13 +376,13 @@ func TestLockAtLeast(t *testing.T) {
 				p.viaAgent(addr)
 			}
 			if got := p.run(); got != 0 || p.out.String() != want || p.errOut.Len() > 0 {
-				t.Errorf("%s, host %d: got %d, %q, want %q: %s", way, i+1, got, &p.out, want, &p.errOut)
+				t.Errorf("%s, host %d: exit status %d, stdout %q, want 0, %q and no stderr: %s", way, i+1, got, &p.out, want, &p.errOut)
 			}
 		}
 	}
 	for _, bad := range []string{"-1s", "10", "169h", "soon"} {
 		if p := peerLock(t, r, "--at-least", bad, "demo", "--", "true"); p.run() != exit.Usage || !strings.Contains(p.errOut.String(), "at-least") {
-			t.Errorf("--at-least %s: %s", bad, &p.errOut)
+			t.Errorf("--at-least %s printed %s, want a usage error that names the flag", bad, &p.errOut)
 		}
 	}
 }
@@ -411,7 +411,7 @@ func TestLockAtLeastUnused(t *testing.T) {
 			testenv.Eventually(t, way+": the lock is free after "+when, func() bool { return inspect(t, c, way).Holder == nil })
 		}
 		if p := lock(script); p.run() == 0 {
-			t.Errorf("%s: a COMMAND without its interpreter: %s", way, &p.errOut)
+			t.Errorf("%s: a COMMAND without its interpreter succeeded, want a failure: %s", way, &p.errOut)
 		}
 		free("COMMAND did not start")
 
@@ -420,13 +420,13 @@ func TestLockAtLeastUnused(t *testing.T) {
 			t.Fatal(err)
 		}
 		p := lock("true").start()
-		testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, way).Waiters) == 1 })
+		testenv.Eventually(t, "peer is in the lock's queue", func() bool { return len(inspect(t, c, way).Waiters) == 1 })
 		guardOf(t, p.Process.Pid)
 		p.suspend()
 		if err := held.Release(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		testenv.Eventually(t, "it is granted the lock", func() bool { return inspect(t, c, way).Holder != nil })
+		testenv.Eventually(t, "the waiter is granted the lock", func() bool { return inspect(t, c, way).Holder != nil })
 		_ = p.Process.Kill()
 		free("a kill in the grant")
 	}
@@ -443,7 +443,7 @@ func TestLockInACommandWithoutThePassword(t *testing.T) {
 		p.Args = append(outer, "--", "peer", "lock", "inner", "--", "true")
 		p.Env = append(p.Env, "PEER_HTTP_ADDR="+addr, "PEER_REDIS_URL="+url)
 		if got := p.run(); got != 0 {
-			t.Errorf("in %v: code %d: %s", outer, got, &p.errOut)
+			t.Errorf("in %v: exit status %d, want 0: %s", outer, got, &p.errOut)
 		}
 	}
 }
@@ -453,7 +453,7 @@ func TestLockInALock(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, testredis.Start(t), "outer", "--", "peer", "lock", "inner", "--", "echo", "in")
 	if got := p.run(); got != 0 || p.out.String() != "in\n" {
-		t.Errorf("got %d, %q: %s", got, &p.out, &p.errOut)
+		t.Errorf("exit status %d, want 0 and \"in\"; stdout %q, stderr: %s", got, &p.out, &p.errOut)
 	}
 }
 
@@ -461,6 +461,6 @@ func TestBadNameDoesNotBlameTheAgent(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, nil, "--slots", "2", "import\r", "--", "true").viaAgent(startLockAgent(t, testredis.StartAny(t)))
 	if got := p.run(); got != exit.Usage || strings.Contains(p.errOut.String(), "upgrade") {
-		t.Errorf("got %d: %s", got, &p.errOut)
+		t.Errorf("exit status %d, want 64 and no advice to upgrade: %s", got, &p.errOut)
 	}
 }

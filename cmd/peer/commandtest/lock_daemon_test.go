@@ -78,7 +78,7 @@ func TestSignalStopsTheJobButNotTheDaemon(t *testing.T) {
 				return regexp.MustCompile(fmt.Sprintf(`%s.*\(pid %d\)`, text, pid)).MatchString(p.errOut.String())
 			}
 			if !names("still running", daemon) || names("stopping", job) == tt.sameSession {
-				t.Errorf("with daemon %d and job %d, peer printed %q", daemon, job, &p.errOut)
+				t.Errorf("with daemon %d and job %d, peer printed %q, want the daemon named as still running, and the job as stopping only if it has its own session", daemon, job, &p.errOut)
 			}
 		})
 	}

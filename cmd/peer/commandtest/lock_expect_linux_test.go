@@ -48,7 +48,7 @@ func TestJobThatCannotBeWatchedRuns(t *testing.T) {
 		code := job.start().code()
 		said := job.errOut.String()
 		if code != 3 || !strings.Contains(said, tt.warning) || (said == "") != (tt.warning == "") {
-			t.Errorf("%+v: exit %d: %s", tt, code, said)
+			t.Errorf("%+v: exit status %d, want 3 and the case's warning: %s", tt, code, said)
 		}
 	}
 }
@@ -61,7 +61,7 @@ func TestHistoryShowsTheDueTimeAfterAManualRun(t *testing.T) {
 	peerLock(t, r, "nightly", "--", "true").start().code()
 	out, err := exec.Command("peer", "history", "--config", os.DevNull, "--redis", "redis://"+r.Addr()).CombinedOutput()
 	if strings.Count(string(out), "exited 0") != 2 || strings.Count(string(out), " 03:17 (UTC)") != 1 {
-		t.Errorf("got %s, %v", out, err)
+		t.Errorf("peer history = %s, %v, want two successful runs and one due time", out, err)
 	}
 }
 
@@ -93,19 +93,19 @@ func readsAndKeepsADeadline(t *testing.T, release testcluster.Release) {
 	r := testredis.StartAny(t)
 	old := release.Binary(t)
 	if code := peerLock(t, r, "--expect", "26h", "nightly", "--", "true").start().code(); code != 0 {
-		t.Fatalf("exit %d", code)
+		t.Fatalf("exit status %d, want 0", code)
 	}
 	next := peerLock(t, r, "nightly", "--", "true")
 	next.Path = old
 	if code := next.start().code(); code != 0 {
-		t.Fatalf("exit %d: %s", code, next.errOut.String())
+		t.Fatalf("exit status %d, want 0: %s", code, next.errOut.String())
 	}
 	out, err := exec.Command(old, "history", "--config", os.DevNull, "--redis", "redis://"+r.Addr(), "nightly").CombinedOutput()
 	if strings.Count(string(out), "exited 0") != 2 {
-		t.Errorf("%s shows %s, %v", release.Name, out, err)
+		t.Errorf("%s shows %s, %v, want two successful runs", release.Name, out, err)
 	}
 	runs, _, err := lockClient(t, r).History(t.Context(), lockclient.HistoryQuery{})
 	if len(runs) != 2 || runs[1].Expect != 26*time.Hour || runs[0].KeptExpect != 26*time.Hour || runs[0].Schedule == "" {
-		t.Errorf("got %+v, %v", runs, err)
+		t.Errorf("History = %+v, %v, want two runs that keep the 26h deadline and the schedule", runs, err)
 	}
 }

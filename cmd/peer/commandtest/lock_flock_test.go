@@ -127,7 +127,7 @@ func TestCommandInItsOwnGroup(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := p.code(); got != want || isRunning(child) {
-				t.Errorf("%v: got code %d, want %d; its child runs: %v; it says %s", wrapper, got, want, isRunning(child), &p.errOut)
+				t.Errorf("%v: exit status %d, want %d; its child runs: %v; stderr: %s", wrapper, got, want, isRunning(child), &p.errOut)
 			}
 		}
 	}

@@ -23,7 +23,7 @@ import (
 // guardOf returns the guard process of a peer.
 func guardOf(t *testing.T, peer int) (pid int) {
 	t.Helper()
-	testenv.Eventually(t, "a guard", func() bool {
+	testenv.Eventually(t, "a guard has started", func() bool {
 		for _, p := range childrenOf(peer) {
 			if b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p)); string(b) == "lock-guard\n" {
 				pid = p
@@ -39,7 +39,7 @@ func guardOf(t *testing.T, peer int) (pid int) {
 func (p *process) suspend() {
 	p.t.Helper()
 	_ = p.Process.Signal(syscall.SIGSTOP)
-	testenv.Eventually(p.t, "it is stopped", func() bool { return stateOf(p.Process.Pid) == "T" })
+	testenv.Eventually(p.t, "peer is suspended", func() bool { return stateOf(p.Process.Pid) == "T" })
 }
 
 // A daemon inherits the connection to the agent, but that must not keep the lock held. Here COMMAND
@@ -94,7 +94,7 @@ func TestLockStoppedIsNotDead(t *testing.T) {
 	testenv.Eventually(t, "COMMAND ends", func() bool { return !isRunning(command) })
 	for end := time.Now().Add(500 * time.Millisecond); time.Now().Before(end); {
 		if info := inspect(t, c, "demo"); info.Holder == nil || info.Holder.PID != p.Process.Pid {
-			t.Fatalf("the lock of a stopped peer is %+v", info)
+			t.Fatalf("Inspect = %+v, want the suspended peer to still hold the lock", info)
 		}
 	}
 	if !isRunning(guard) {
@@ -137,7 +137,7 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 			return len(b) > 0
 		})
 		if strings.Contains(string(b), secret) {
-			t.Errorf("%s: %q", file, b)
+			t.Errorf("%s contains the password: %q", file, b)
 		}
 	}
 	// The guard uses the password to release the lock when peer is killed.
@@ -169,11 +169,11 @@ func TestLockGuardAhead(t *testing.T) {
 		guard := guardOf(t, p.Process.Pid)
 		_ = p.Process.Signal(s)
 		if got := p.code(); got != 128+int(s) {
-			t.Errorf("%v: code %d: %s", s, got, &p.errOut)
+			t.Errorf("%v: exit status %d, want 128 plus the signal: %s", s, got, &p.errOut)
 		}
 		testenv.Eventually(t, "its guard ends", func() bool { return !isRunning(guard) })
 		if n := len(inspect(t, c, "demo").Waiters); n != 0 {
-			t.Errorf("%v: %d are left in the queue", s, n)
+			t.Errorf("%v: the queue still has %d waiters, want 0", s, n)
 		}
 	}
 	for _, hurt := range []bool{false, true} {
@@ -186,12 +186,12 @@ func TestLockGuardAhead(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := p.code(); got != 0 {
-			t.Errorf("code %d: %s", got, &p.errOut)
+			t.Errorf("exit status %d, want 0: %s", got, &p.errOut)
 		}
 		var fence uint64
 		var parent int
 		if _, err := fmt.Sscan(p.out.String(), &fence, &parent); err != nil || fence <= held.Fence() || (parent == guard) == hurt {
-			t.Errorf("fence %d, parent %d with guard %d, hurt %v: %v", fence, parent, guard, hurt, err)
+			t.Errorf("fence %d, parent %d, prepared guard %d, guard killed = %v, error %v; want a higher fence, and a new guard only if it was killed", fence, parent, guard, hurt, err)
 		}
 		if held, err = c.Acquire(context.Background(), "demo", lockclient.WithTTL(10*time.Minute)); err != nil {
 			t.Fatal(err)
@@ -209,7 +209,7 @@ func TestLockGuardStopped(t *testing.T) {
 	testenv.Eventually(t, "COMMAND runs", func() bool { return len(childrenOf(guard)) == 1 })
 	_ = syscall.Kill(guard, syscall.SIGSTOP) // possibly before peer knows that COMMAND has started
 	if got := p.code(); got != 0 || p.out.String() != "done\n" {
-		t.Errorf("got %d, %q: %s", got, &p.out, &p.errOut)
+		t.Errorf("exit status %d, want 0 and \"done\"; stdout %q, stderr: %s", got, &p.out, &p.errOut)
 	}
 }
 
@@ -225,13 +225,13 @@ func TestLockKilledInTheGrant(t *testing.T) {
 	}
 	p := peerLock(t, r, "--ttl", "10m", "demo", "--", "true").start()
 	guardOf(t, p.Process.Pid)
-	testenv.Eventually(t, "both listen", func() bool { return r.Listeners() == 2 })
+	testenv.Eventually(t, "both processes have subscribed to Redis", func() bool { return r.Listeners() == 2 })
 	p.suspend()
 	if err := held.Release(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	if info := inspect(t, c, "demo"); info.Holder == nil || info.Holder.PID != p.Process.Pid {
-		t.Fatalf("got %+v, want it granted to a stopped peer", info)
+		t.Fatalf("Inspect = %+v, want the lock granted to the suspended peer", info)
 	}
 	start := time.Now()
 	_ = p.Process.Kill()
@@ -261,7 +261,7 @@ func TestLockDefied(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := p.code(); got != exit.LockLost || strings.Count(p.errOut.String(), "cannot be stopped") != 1 || !strings.Contains(p.errOut.String(), "ended by itself") {
-		t.Errorf("got %d: %s", got, &p.errOut)
+		t.Errorf("exit status %d, want 76, one \"cannot be stopped\" and \"ended by itself\": %s", got, &p.errOut)
 	}
 }
 
@@ -320,7 +320,7 @@ func TestStoppedJobEndsBeforeItsLock(t *testing.T) {
 				_ = syscall.Kill(job, syscall.SIGKILL)
 			}
 			if running != tt.spared {
-				t.Errorf("the job runs: %v", running)
+				t.Errorf("job running = %v, want %v", running, tt.spared)
 			}
 		})
 	}

@@ -194,7 +194,7 @@ func (k killRound) run(wait, slow time.Duration, ends bool, script string) (paus
 		died = at
 	}
 	if got := next.code(); got != 0 {
-		t.Errorf("%s: the next one ends with %d: %s", k.name, got, &next.errOut)
+		t.Errorf("%s: the next peer process exited with %d, want 0: %s", k.name, got, &next.errOut)
 		return 0, false
 	}
 	f := strings.Fields(next.out.String())
@@ -232,7 +232,7 @@ func (k killRound) lock(command ...string) *process {
 
 func (k killRound) awaitWaiters(n int) {
 	k.t.Helper()
-	testenv.Eventually(k.t, "it waits", func() bool { return len(inspect(k.t, k.c, k.name).Waiters) == n })
+	testenv.Eventually(k.t, "peer is in the lock's queue", func() bool { return len(inspect(k.t, k.c, k.name).Waiters) == n })
 }
 
 // killVictims kills the victims that exist now. It returns false if none has started yet and the
@@ -277,7 +277,7 @@ func (k killRound) lastAlive(file string, next *process) (last time.Time) {
 		case <-next.ended:
 			return last
 		case <-timeout:
-			k.t.Fatalf("%s: the next one does not end", k.name)
+			k.t.Fatalf("%s: the next holder did not exit", k.name)
 		case <-tick.C:
 		}
 	}

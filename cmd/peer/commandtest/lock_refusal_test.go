@@ -57,7 +57,7 @@ func tellRedis(t *testing.T, r *testredis.Server, command string) {
 	defer c.Close()
 	fmt.Fprint(c, command, "\r\n")
 	if reply, err := bufio.NewReader(c).ReadString('\n'); reply != "+OK\r\n" {
-		t.Fatalf("got %q, %v", reply, err)
+		t.Fatalf("Redis replied %q, %v, want +OK", reply, err)
 	}
 }
 
@@ -67,17 +67,17 @@ func TestLockNamesTheRefusal(t *testing.T) {
 	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		c := lockClient(t, r)
 		holder := lock("--ttl", "3s", "demo", "--", "sh", "-c", "echo in; exec sleep 60").start()
-		testenv.Eventually(t, "it runs", func() bool { return holder.out.Len() > 0 })
+		testenv.Eventually(t, "COMMAND runs", func() bool { return holder.out.Len() > 0 })
 		waiter := lock("--ttl", "3s", "demo", "--", "true").start()
-		testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
+		testenv.Eventually(t, "peer is in the lock's queue", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
 		needReplicas(t, r, 1)
 		if got := holder.code(); got != exit.LockLost || !holder.stderrContains("too few replicas")() || strings.Count(holder.errOut.String(), "\n") != 1 {
-			t.Errorf("the holder: got %d: %s", got, &holder.errOut)
+			t.Errorf("the holder: exit status %d, want 76 and one line about too few replicas: %s", got, &holder.errOut)
 		}
 		testenv.Eventually(t, "the waiter says why", waiter.stderrContains("too few replicas"))
 		needReplicas(t, r, 0)
 		if got := waiter.code(); got != 0 || strings.Count(waiter.errOut.String(), "\n") != 2 {
-			t.Errorf("the waiter: got %d: %s", got, &waiter.errOut)
+			t.Errorf("the waiter: exit status %d, want 0 and two lines on stderr: %s", got, &waiter.errOut)
 		}
 	})
 }
@@ -89,7 +89,7 @@ func TestLockShortWaitAsksAgain(t *testing.T) {
 		for wait, want := range map[string]bool{"0": false, "1s": true} {
 			p := lock("--wait", wait, "demo", "--", "true")
 			if got := p.run(); got != exit.Unavailable || p.stderrContains("retrying")() != want || !p.stderrContains("too few replicas")() {
-				t.Errorf("--wait %s: got %d: %s", wait, got, &p.errOut)
+				t.Errorf("--wait %s: exit status %d, want 69, the reason, and a retry unless the wait is 0: %s", wait, got, &p.errOut)
 			}
 		}
 	})
@@ -100,9 +100,9 @@ func TestLockShortWaitAsksAgain(t *testing.T) {
 func TestLockAtLeastIsStoredFirst(t *testing.T) {
 	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		p := lock("--at-least", "10m", "demo", "--", "sh", "-c", "echo in; exec sleep 60").start()
-		testenv.Eventually(t, "it runs", func() bool { return p.out.Len() > 0 })
+		testenv.Eventually(t, "COMMAND runs", func() bool { return p.out.Len() > 0 })
 		if left := inspect(t, lockClient(t, r), "demo").ExpiresIn; left < 9*time.Minute {
-			t.Errorf("Redis keeps the lock for %v", left)
+			t.Errorf("Redis keeps the lock for %v, want at least 9m", left)
 		}
 	})
 }
@@ -121,7 +121,7 @@ func TestLocksOfAnotherPrefix(t *testing.T) {
 	}
 	began := filepath.Join(t.TempDir(), "began")
 	peer("staging:", "lock", "job", "--", "sh", "-c", `: >"$0"; exec sleep 60`, began).start()
-	testenv.Eventually(t, "it runs", func() bool { _, err := os.Stat(began); return err == nil })
+	testenv.Eventually(t, "COMMAND runs", func() bool { _, err := os.Stat(began); return err == nil })
 	for _, c := range []struct {
 		prefix string
 		args   []string
@@ -136,7 +136,7 @@ func TestLocksOfAnotherPrefix(t *testing.T) {
 	} {
 		p := peer(c.prefix, append([]string{"locks", "-o", "name"}, c.args...)...)
 		if got := p.run(); got != c.code || p.out.String() != c.want {
-			t.Errorf("%q %v: got %d, %q: %s", c.prefix, c.args, got, &p.out, &p.errOut)
+			t.Errorf("prefix %q, %v: exit status %d, stdout %q, stderr: %s; want %d and %q", c.prefix, c.args, got, &p.out, &p.errOut, c.code, c.want)
 		}
 	}
 }

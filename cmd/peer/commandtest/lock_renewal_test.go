@@ -33,14 +33,14 @@ func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
 				t.Fatal(err)
 			}
 			p := peerLock(t, r, "demo", "--", "true").realTimeouts().start()
-			testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
-			testenv.Eventually(t, "and knows it", func() bool { return r.Listeners() == 2 }) // otherwise the waiter exits with status 69
+			testenv.Eventually(t, "peer is in the lock's queue", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
+			testenv.Eventually(t, "the waiter has subscribed to Redis", func() bool { return r.Listeners() == 2 }) // otherwise the waiter exits with status 69
 			c.hurt(r)
 			time.Sleep(100 * time.Millisecond) // peer may or may not have noticed the fault
 			start := time.Now()
 			_ = p.Process.Signal(syscall.SIGTERM)
 			if got := p.code(); got != 128+int(syscall.SIGTERM) {
-				t.Errorf("got code %d: %s", got, &p.errOut)
+				t.Errorf("exit status %d, want 143: %s", got, &p.errOut)
 			}
 			// The exit must not wait for a Redis call, which can take 5 s.
 			// TestSignalWithSilentRedis in package runner checks the exact timing.
@@ -61,11 +61,11 @@ func TestLockHandedOverLasts(t *testing.T) {
 		t.Fatal(err)
 	}
 	second := peerLock(t, r, "--ttl", "6s", "--grace", "100ms", "demo", "--", "sh", "-c", "sleep 8; exit 3").start()
-	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
+	testenv.Eventually(t, "peer is in the lock's queue", func() bool { return len(inspect(t, client, "demo").Waiters) == 1 })
 	if err := first.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if got := second.code(); got != 3 {
-		t.Errorf("the second one ends with %d: %s", got, &second.errOut)
+		t.Errorf("the second peer process exited with %d, want 3: %s", got, &second.errOut)
 	}
 }

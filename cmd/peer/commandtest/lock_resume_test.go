@@ -148,7 +148,7 @@ func TestLockOutlivesRestartsOfTheAgent(t *testing.T) {
 	}
 	testenv.Eventually(t, "the bystanders have their turn", func() bool { return len(bystanders) == len(kinds)-1 })
 	if info := inspect(t, a.locks, "kept"); info.Holder == nil || info.Holder.Via != "agent" {
-		t.Errorf("the lock with --at-least is held by %v after its release", info.Holder)
+		t.Errorf("the lock with --at-least is held by %v after its release, want the agent", info.Holder)
 	}
 }
 
@@ -182,7 +182,7 @@ func TestJobThatEndsWhileTheAgentIsDownIsRecorded(t *testing.T) {
 	for name, p := range holders {
 		code := p.code()
 		if runs := runsOf(name); code != 7 || p.errOut.Len() > 0 || len(runs) != 1 || runs[0].ExitCode != 7 {
-			t.Errorf("%s: got code %d, output %q and the runs %+v", name, code, &p.errOut, runs)
+			t.Errorf("%s: got code %d, output %q and the runs %+v, want 7, no output and one run with exit code 7", name, code, &p.errOut, runs)
 		}
 	}
 	if holder := inspect(t, a.locks, "lasts").Holder; holder != nil {
@@ -243,7 +243,7 @@ func TestCommandEndsWhileTheAgentIsAway(t *testing.T) {
 		released := inspect(t, a.locks, "demo").Holder == nil
 		warns := strings.Contains(p.errOut.String(), "it expires within 1m")
 		if code != 7 || released != returns || warns == returns {
-			t.Errorf("the agent returns: %v; got code %d, released: %v: %s", returns, code, released, &p.errOut)
+			t.Errorf("agent returns = %v: exit status %d, released = %v, want 7, and a release if it returns or else a warning: %s", returns, code, released, &p.errOut)
 		}
 	}
 }
@@ -266,7 +266,7 @@ func TestWholeGraceIfNoAgentReturns(t *testing.T) {
 				t.Fatal(err)
 			}
 			if isRunning(pid) || !slices.Contains(d.lines(), "clean") {
-				t.Errorf("when the next has the lock, COMMAND runs: %v, and has written %v", isRunning(pid), d.lines())
+				t.Errorf("when the next holder has the lock, COMMAND running = %v and wrote %v, want it to have cleaned up and exited", isRunning(pid), d.lines())
 			}
 			if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), api.ReasonNoAgent) {
 				t.Errorf("got code %d, want %d: %s", got, exit.LockLost, &p.errOut)
@@ -288,7 +288,7 @@ func TestResumedLockTakenByForce(t *testing.T) {
 	testenv.Eventually(t, "the agent's subscription has ended", func() bool { return a.redis.Listeners() == 0 })
 	a.start()
 	a.awaitHeld(1, "the hold is resumed")
-	testenv.Eventually(t, "the agent listens", func() bool { return a.redis.Listeners() > 0 })
+	testenv.Eventually(t, "the agent has subscribed to Redis", func() bool { return a.redis.Listeners() > 0 })
 	if _, err := a.locks.ForceRelease(t.Context(), "demo"); err != nil {
 		t.Fatal(err)
 	}

@@ -40,7 +40,7 @@ func TestSlots(t *testing.T) {
 		{"lock", agent, "--slots=2"},
 	} {
 		all = append(all, command(append(args, "pool", "--", "sh", "-c", fmt.Sprintf(`echo %d >>"$0"; exec sleep 60`, i), d.path)...).start())
-		testenv.Eventually(t, "it holds or waits", func() bool {
+		testenv.Eventually(t, "peer holds the lock or is in the queue", func() bool {
 			info := inspect(t, c, "pool")
 			return len(info.Holders) == min(i+1, 2) && len(info.Waiters) == max(i-1, 0) && len(d.lines()) == len(info.Holders)
 		})
@@ -51,14 +51,14 @@ func TestSlots(t *testing.T) {
 			code := p.run()
 			text := p.errOut.String()
 			if code != exit.Config || !strings.Contains(text, want) || !strings.Contains(text, "with 2 slots") {
-				t.Errorf("%s %s: code %d: %s", way, flag, code, text)
+				t.Errorf("%s %s: exit status %d, want 78 and the conflict with 2 slots: %s", way, flag, code, text)
 			}
 		}
 		_, table, _ := runInProcess(t, nil, "locks", way)
 		rows := strings.Split(strings.TrimSpace(table), "\n")[1:]
 		for i := range 2 {
 			if len(rows) != 2 || !strings.Contains(rows[i], fmt.Sprintf("/%d ", all[i].Process.Pid)) || !strings.HasSuffix(rows[i], fmt.Sprintf("%d of 2", i+1)) {
-				t.Fatalf("locks %s:\n%s", way, table)
+				t.Fatalf("peer locks %s does not list both holders with their slots:\n%s", way, table)
 			}
 		}
 	}
@@ -66,7 +66,7 @@ func TestSlots(t *testing.T) {
 	// exclusive one.
 	for i, want := range [][]int{{1, 2}, {2}, {3}, {4}} {
 		_ = all[i].Process.Signal([]syscall.Signal{syscall.SIGKILL, syscall.SIGTERM}[i%2])
-		testenv.Eventually(t, fmt.Sprint("it is held by ", want), func() bool {
+		testenv.Eventually(t, fmt.Sprint("the lock is held by ", want), func() bool {
 			var got []int
 			for _, h := range inspect(t, c, "pool").Holders {
 				got = append(got, slices.IndexFunc(all, func(p *process) bool { return p.Process.Pid == h.PID }))
@@ -76,11 +76,11 @@ func TestSlots(t *testing.T) {
 		})
 	}
 	if got := strings.Join(d.lines(), ""); got != "01234" {
-		t.Errorf("they began in the order %s", got)
+		t.Errorf("the commands started in the order %s, want 01234", got)
 	}
 	// A shared lock can be acquired again from inside a COMMAND that already holds it.
 	if p := command("lock", direct, "--shared", "read", "--", "peer", "lock", agent, "--shared", "--wait=0", "read", "--", "true"); p.run() != 0 {
-		t.Errorf("two readers: %s", &p.errOut)
+		t.Errorf("two shared holders could not run together: %s", &p.errOut)
 	}
 }
 
@@ -98,7 +98,7 @@ func TestSlotsUsage(t *testing.T) {
 		p := peerLock(t, nil)
 		p.Args = strings.Fields("peer " + line + " -- true")
 		if code := p.run(); code != exit.Usage || !strings.Contains(p.errOut.String(), want) {
-			t.Errorf("%s: code %d: %s", line, code, &p.errOut)
+			t.Errorf("%s: exit status %d, want 64 and the reason: %s", line, code, &p.errOut)
 		}
 	}
 }

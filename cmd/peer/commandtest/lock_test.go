@@ -98,7 +98,7 @@ func (p *process) code() int {
 	select {
 	case <-p.ended:
 	case <-time.After(30 * time.Second):
-		p.t.Fatalf("%v does not end; it says %s", p.Args, &p.errOut)
+		p.t.Fatalf("%v did not exit within 30s; stderr: %s", p.Args, &p.errOut)
 	}
 	if ws := p.ProcessState.Sys().(syscall.WaitStatus); ws.Signaled() {
 		return 128 + int(ws.Signal())
@@ -175,14 +175,14 @@ func TestLockEndsAsCommandEnds(t *testing.T) {
 	} {
 		p := peerLock(t, r, append([]string{"demo", "--"}, c.command...)...)
 		if got := p.run(); got != c.want {
-			t.Errorf("%v: got code %d, want %d; it says %s", c.command, got, c.want, &p.errOut)
+			t.Errorf("%v: exit status %d, want %d; stderr: %s", c.command, got, c.want, &p.errOut)
 		}
 		if said := p.errOut.Len() > 0; said != (c.want == 126 || c.want == 127) {
-			t.Errorf("%v: it says %q", c.command, &p.errOut)
+			t.Errorf("%v: stderr = %q, want a message only for status 126 and 127", c.command, &p.errOut)
 		}
 	}
 	if info := inspect(t, lockClient(t, r), "demo"); info.Holder != nil {
-		t.Errorf("held by %v afterwards", info.Holder)
+		t.Errorf("the lock is still held by %v, want it released", info.Holder)
 	}
 }
 
@@ -195,19 +195,19 @@ func TestLockCommandSees(t *testing.T) {
 		p.Env = append(p.Env, "PEER_REDIS_PASSWORD=secret", "PEER_HTTP_TOKEN=secret", "PEER_REDIS_PASSWORD_FILE=", "MY_PASSWORD=mine", "PEER_LOCK_FENCE=old")
 		p.Stdin = strings.NewReader("from stdin\n")
 		if code := p.run(); code != 0 {
-			t.Fatalf("code %d: %s", code, &p.errOut)
+			t.Fatalf("exit status %d, want 0: %s", code, &p.errOut)
 		}
 		lines := strings.Split(p.out.String(), "\n")
 		if lines[0] != "from stdin" || lines[1] != "demo" {
-			t.Errorf("got %q", lines[:2])
+			t.Errorf("COMMAND's stdin and lock name = %q, want \"from stdin\" and \"demo\"", lines[:2])
 		}
 		fence, err := strconv.ParseUint(lines[2], 10, 64)
 		if err != nil {
-			t.Errorf("fence %q", lines[2])
+			t.Errorf("COMMAND got the fence %q, want a number", lines[2])
 		}
 		fences = append(fences, fence)
 		if !strings.Contains(p.out.String(), "[a  b\xff]\n") {
-			t.Error("the arguments are not as they were given")
+			t.Error("COMMAND did not receive its arguments unchanged")
 		}
 		for _, bad := range []string{"secret", "PEER_LOCK_GUARD", "PEER_LOCK_FENCE=old"} {
 			if strings.Contains(p.out.String(), bad) {
@@ -215,10 +215,10 @@ func TestLockCommandSees(t *testing.T) {
 			}
 		}
 		if !strings.Contains(p.out.String(), "MY_PASSWORD=mine\n") {
-			t.Error("a variable that is not ours was taken out")
+			t.Error("MY_PASSWORD is missing from COMMAND's environment, want it passed on")
 		}
 		if p.errOut.String() != "peer lock: warning: the variable PEER_REDIS_PASSWORD sets nothing; did you mean PEER_REDIS_PASSWORD_FILE?\nerr\n" {
-			t.Errorf("stderr %q", &p.errOut)
+			t.Errorf("stderr = %q, want the PEER_REDIS_PASSWORD warning and then COMMAND's line", &p.errOut)
 		}
 	}
 	if fences[1] <= fences[0] {
@@ -246,7 +246,7 @@ func TestLockWithinItself(t *testing.T) {
 			}
 			got := p.run()
 			if said := strings.Count(p.errOut.String(), "take the lock only once"); got != exit.Timeout || (said == 1) != want {
-				t.Errorf("%s, %s: got %d: %s", way, outer, got, &p.errOut)
+				t.Errorf("%s, %s: exit status %d, want 75, with a warning only inside the holder's COMMAND: %s", way, outer, got, &p.errOut)
 			}
 		}
 	}
@@ -269,7 +269,7 @@ func TestLockPasswordFromPipe(t *testing.T) {
 	p.ExtraFiles = []*os.File{in}
 	p.Env = append(p.Env, "PEER_REDIS_PASSWORD_FILE=/dev/fd/3")
 	if got := p.run(); got != 0 {
-		t.Errorf("got %d: %s", got, &p.errOut)
+		t.Errorf("exit status %d, want 0: %s", got, &p.errOut)
 	}
 }
 
@@ -294,7 +294,7 @@ func TestLockNotObtained(t *testing.T) {
 		start := time.Now()
 		p := peerLock(t, r, append(c.flags, "demo", "--", "touch", ran)...)
 		if got := p.run(); got != c.want {
-			t.Errorf("%v: got code %d, want %d", c.flags, got, c.want)
+			t.Errorf("%v: exit status %d, want %d", c.flags, got, c.want)
 		}
 		s := p.errOut.String()
 		asExpected := s == ""
@@ -303,23 +303,23 @@ func TestLockNotObtained(t *testing.T) {
 			asExpected = namesHolder && strings.Count(s, "\n") == 1
 		}
 		if !asExpected {
-			t.Errorf("%v: it says %q", c.flags, s)
+			t.Errorf("%v: unexpected stderr %q", c.flags, s)
 		}
 		if d := time.Since(start); d > 12*time.Second {
-			t.Errorf("%v: took %v", c.flags, d)
+			t.Errorf("%v: took %v, want at most 12s", c.flags, d)
 		}
 	}
 	if _, err := os.Stat(ran); err == nil {
-		t.Error("COMMAND ran")
+		t.Error("COMMAND ran without the lock")
 	}
 	if n := len(inspect(t, lockClient(t, r), "demo").Waiters); n != 0 {
-		t.Errorf("%d are left in the queue", n)
+		t.Errorf("the queue still has %d waiters, want 0", n)
 	}
 	if err := held.Release(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	if got := peerLock(t, r, "--wait", "0", "demo", "--", "touch", ran).run(); got != 0 {
-		t.Errorf("free: got code %d", got)
+		t.Errorf("--wait 0 on a free lock: exit status %d, want 0", got)
 	}
 }
 
@@ -327,31 +327,31 @@ func TestLockRedisOutOfReach(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, nil, "demo", "--", "true")
 	if got := p.run(); got != 69 || !strings.Contains(p.errOut.String(), "no Redis is configured") {
-		t.Errorf("no setting: got code %d: %s", got, &p.errOut)
+		t.Errorf("no setting: exit status %d, want 69 and the reason: %s", got, &p.errOut)
 	}
 	p = peerLock(t, nil, "--redis", "redis://"+freeAddr(), "demo", "--", "true")
 	if got := p.run(); got != 69 || !strings.Contains(p.errOut.String(), "refused") {
-		t.Errorf("refused: got code %d: %s", got, &p.errOut)
+		t.Errorf("refused: exit status %d, want 69 and the reason: %s", got, &p.errOut)
 	}
 	p = peerLock(t, nil, "demo", "--", "true")
 	p.Env = append(p.Env, "PEER_REDIS_URL=bad://x")
 	if got := p.run(); got != 78 {
-		t.Errorf("bad URL: got code %d: %s", got, &p.errOut)
+		t.Errorf("bad URL: exit status %d, want 78: %s", got, &p.errOut)
 	}
 	r := testredis.Start(t, "--requirepass", "secret")
 	p = peerLock(t, r, "demo", "--", "true")
 	if got := p.run(); got != 77 || !strings.Contains(p.errOut.String(), "password") {
-		t.Errorf("no password: got code %d: %s", got, &p.errOut)
+		t.Errorf("no password: exit status %d, want 77 and the reason: %s", got, &p.errOut)
 	}
 	p = peerLock(t, nil, "demo", "--", "true")
 	p.Env = append(p.Env, "PEER_REDIS_URL=redis://:wrong@"+r.Addr())
 	if got := p.run(); got != 77 || strings.Contains(p.errOut.String(), "wrong@") {
-		t.Errorf("wrong password: got code %d: %s", got, &p.errOut)
+		t.Errorf("wrong password: exit status %d, want 77 and the password hidden: %s", got, &p.errOut)
 	}
 	p = peerLock(t, nil, "demo", "--", "true")
 	p.Env = append(p.Env, "PEER_REDIS_URL=redis://:secret@"+r.Addr())
 	if got := p.run(); got != 0 {
-		t.Errorf("right password: got code %d: %s", got, &p.errOut)
+		t.Errorf("right password: exit status %d, want 0: %s", got, &p.errOut)
 	}
 }
 
@@ -373,10 +373,10 @@ func TestLockSilentRedisIsNotHeld(t *testing.T) {
 		p := peerLock(t, r, append(flags, "demo", "--", "true")...).realTimeouts()
 		// The wait and the first ping time out together, so either message may appear.
 		if got := p.run(); got != exit.Unavailable || !regexp.MustCompile(`no answer (for|within)`).MatchString(p.errOut.String()) {
-			t.Errorf("%v: got code %d, want %d; it says %s", flags, got, exit.Unavailable, &p.errOut)
+			t.Errorf("%v: exit status %d, want %d; stderr: %s", flags, got, exit.Unavailable, &p.errOut)
 		}
 		if d := time.Since(start); d > lockclient.DefaultTTL/2 { // takes 2.7 s on an idle machine
-			t.Errorf("%v: took %v", flags, d)
+			t.Errorf("%v: took %v, want at most half the default TTL", flags, d)
 		}
 	}
 }
@@ -394,7 +394,7 @@ func TestLockShortWaitOverALongWay(t *testing.T) {
 	for wait, want := range map[string]int{"0": exit.Timeout, "10ms": exit.Timeout} {
 		p := peerLock(t, r, "--wait", wait, "demo", "--", "true")
 		if got := p.run(); got != want || !strings.Contains(p.errOut.String(), "held by test") {
-			t.Errorf("--wait %s: got code %d, want %d; it says %s", wait, got, want, &p.errOut)
+			t.Errorf("--wait %s: exit status %d, want %d; stderr: %s", wait, got, want, &p.errOut)
 		}
 	}
 }
@@ -406,18 +406,18 @@ func TestLockWaitsForReplicas(t *testing.T) {
 	ran := filepath.Join(t.TempDir(), "ran")
 	p := peerLock(t, r, "--wait-replicas", "1", "--ttl", "4s", "demo", "--", "touch", ran)
 	if got := p.run(); got != exit.Unavailable || !strings.Contains(p.errOut.String(), "demo was released again: lock not replicated: 0 of 1 replicas") {
-		t.Errorf("got code %d: %s", got, &p.errOut)
+		t.Errorf("exit status %d, want 69 and the reason: %s", got, &p.errOut)
 	}
 	p = peerLock(t, r, "demo", "--", "touch", ran)
 	p.Env = append(p.Env, "PEER_REDIS_WAIT_REPLICAS=-1")
 	if got := p.run(); got != exit.Config {
-		t.Errorf("a negative number: got code %d: %s", got, &p.errOut)
+		t.Errorf("a negative number: exit status %d, want 78: %s", got, &p.errOut)
 	}
 	if _, err := os.Stat(ran); err == nil {
-		t.Error("COMMAND ran")
+		t.Error("COMMAND ran without the lock")
 	}
 	if info := inspect(t, lockClient(t, r), "demo"); info.Holder != nil {
-		t.Errorf("held by %v afterwards", info.Holder)
+		t.Errorf("the lock is still held by %v, want it released", info.Holder)
 	}
 }
 
@@ -433,28 +433,28 @@ func TestLockSignalWhileWaiting(t *testing.T) {
 	ran := filepath.Join(t.TempDir(), "ran")
 	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT} {
 		p := peerLock(t, r, "demo", "--", "touch", ran).start()
-		testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
+		testenv.Eventually(t, "peer is in the lock's queue", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
 		start := time.Now()
 		_ = p.Process.Signal(syscall.SIGUSR1) // meant for COMMAND, so a waiter ignores it
 		_ = p.Process.Signal(s)
 		if got := p.code(); got != 128+int(s) {
-			t.Errorf("%v: got code %d: %s", s, got, &p.errOut)
+			t.Errorf("%v: exit status %d, want 128 plus the signal: %s", s, got, &p.errOut)
 		}
 		if d := time.Since(start); d > 10*time.Second {
-			t.Errorf("%v: took %v", s, d)
+			t.Errorf("%v: exiting took %v, want at most 10s", s, d)
 		}
 		if n := len(inspect(t, c, "demo").Waiters); n != 0 {
-			t.Errorf("%v: %d are left in the queue", s, n)
+			t.Errorf("%v: the queue still has %d waiters, want 0", s, n)
 		}
 		if p.errOut.Len() > 0 {
-			t.Errorf("%v: it says %q, where no terminal is", s, &p.errOut)
+			t.Errorf("%v: stderr = %q, want nothing without a terminal", s, &p.errOut)
 		}
 	}
 	if err := held.Release(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := os.Stat(ran); err == nil {
-		t.Error("COMMAND ran")
+		t.Error("COMMAND ran without the lock")
 	}
 }
 
@@ -472,11 +472,11 @@ func TestLockSignalWhileRunning(t *testing.T) {
 		testenv.Eventually(t, "the signal arrives", fileEquals(t, out, "ready\ngot\n"))
 		_ = p.Process.Signal(s)
 		if got := p.code(); got != 7 {
-			t.Errorf("%v: got code %d: %s", s, got, &p.errOut)
+			t.Errorf("%v: exit status %d, want 7: %s", s, got, &p.errOut)
 		}
 		if !fileEquals(t, out, "ready\ngot\ngot\n")() {
 			b, _ := os.ReadFile(out)
-			t.Errorf("%v: COMMAND noted %q", s, b)
+			t.Errorf("%v: COMMAND recorded %q, want the signal delivered once", s, b)
 		}
 	}
 }
@@ -489,7 +489,7 @@ func TestLockIgnoredSignalStaysIgnored(t *testing.T) {
 	p.Path, _ = exec.LookPath("sh")
 	p.Args = []string{"sh", "-c", `trap '' HUP; exec peer lock demo -- sh -c 'grep SigIgn /proc/$$/status'`}
 	if got := p.run(); got != 0 {
-		t.Fatalf("code %d: %s", got, &p.errOut)
+		t.Fatalf("exit status %d, want 0: %s", got, &p.errOut)
 	}
 	mask, err := strconv.ParseUint(strings.Fields(p.out.String())[1], 16, 64)
 	if err != nil || mask != 1<<(uint(syscall.SIGHUP)-1) {
@@ -509,14 +509,14 @@ func TestLockContendersInOrder(t *testing.T) {
 	var all []*process
 	for i := range 4 {
 		all = append(all, peerLock(t, r, "demo", "--", "sh", "-c", fmt.Sprintf(`echo %d in $PEER_LOCK_FENCE >>%s; sleep 0.05; echo %d out >>%[2]s`, i, log, i)).start())
-		testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == i+1 })
+		testenv.Eventually(t, "peer is in the lock's queue", func() bool { return len(inspect(t, c, "demo").Waiters) == i+1 })
 	}
 	if err := held.Release(context.Background()); err != nil {
 		t.Fatal(err)
 	}
 	for _, p := range all {
 		if got := p.code(); got != 0 {
-			t.Errorf("code %d: %s", got, &p.errOut)
+			t.Errorf("exit status %d, want 0: %s", got, &p.errOut)
 		}
 	}
 	b, _ := os.ReadFile(log)
@@ -524,12 +524,12 @@ func TestLockContendersInOrder(t *testing.T) {
 	for i, line := range strings.Split(strings.TrimSpace(string(b)), "\n") {
 		f := strings.Fields(line)
 		if f[0] != strconv.Itoa(i/2) || f[1] != []string{"in", "out"}[i%2] {
-			t.Fatalf("line %d of %q", i, b)
+			t.Fatalf("line %d of %q is out of order, want the contenders to run one at a time", i, b)
 		}
 		if len(f) == 3 {
 			fence, _ := strconv.ParseUint(f[2], 10, 64)
 			if fence <= last {
-				t.Errorf("fence %d after %d", fence, last)
+				t.Errorf("fence %d after %d, want a higher fence", fence, last)
 			}
 			last = fence
 		}
@@ -629,10 +629,10 @@ func TestLockDeadBeforeTheNext(t *testing.T) {
 			p, pids := startStubborn(t, r, "--ttl", cmp.Or(c.ttl, "4s"), "--grace", "1s")
 			n := startNextHolder(t, r, pids)
 			waiter := lockClient(t, r)
-			testenv.Eventually(t, "the next one waits", func() bool { return len(inspect(t, waiter, "demo").Waiters) == 1 })
+			testenv.Eventually(t, "the next holder is in the queue", func() bool { return len(inspect(t, waiter, "demo").Waiters) == 1 })
 			// Wait until the waiter subscribes, which shows that it knows it is queued. Before that, a
 			// Redis failure would make it exit.
-			testenv.Eventually(t, "the holder and the next one listen", func() bool { return r.Listeners() == 2 })
+			testenv.Eventually(t, "the holder and the waiter have subscribed to Redis", func() bool { return r.Listeners() == 2 })
 			start := time.Now()
 			c.hurt(p, r)
 			var back sync.WaitGroup
@@ -644,21 +644,21 @@ func TestLockDeadBeforeTheNext(t *testing.T) {
 				})
 			}
 			if got := n.code(); got != 0 {
-				t.Errorf("the next holder ends with %d: %s", got, &n.errOut)
+				t.Errorf("the next holder exited with %d, want 0: %s", got, &n.errOut)
 			}
 			if n.out.Len() > 0 {
-				t.Errorf("alive when the next holder began: %s of %v", strings.Fields(n.out.String()), pids)
+				t.Errorf("processes %s of %v were alive when the next holder started, want none", strings.Fields(n.out.String()), pids)
 			}
 			t.Logf("next holder done after %v", time.Since(start))
 			if c.heal != nil {
 				c.heal(p, r)
 			}
 			if got := p.code(); got != c.want {
-				t.Errorf("code %d, want %d", got, c.want)
+				t.Errorf("exit status %d, want %d", got, c.want)
 			}
 			for _, pid := range pids {
 				if isRunning(pid) {
-					t.Errorf("%d runs on", pid)
+					t.Errorf("process %d is still running, want it stopped", pid)
 				}
 			}
 		})
@@ -677,7 +677,7 @@ func TestLockHandedOverIsWhole(t *testing.T) {
 	}
 	out := filepath.Join(t.TempDir(), "out")
 	peerLock(t, r, "--ttl", "2m", "demo", "--", "sh", "-c", `echo ready >"$0"; exec sleep 60`, out).start()
-	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
+	testenv.Eventually(t, "peer is in the lock's queue", func() bool { return len(inspect(t, c, "demo").Waiters) == 1 })
 	if err := l.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -699,13 +699,13 @@ func TestLockLostTermFirst(t *testing.T) {
 	testenv.Eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	r.Cut()
 	if got := p.code(); got != exit.LockLost {
-		t.Errorf("got code %d, want %d", got, exit.LockLost)
+		t.Errorf("exit status %d, want %d", got, exit.LockLost)
 	}
 	if !fileEquals(t, out, "ready\ntidy\n")() {
-		t.Error("COMMAND was not told in time")
+		t.Error("COMMAND did not get TERM in time to clean up")
 	}
 	if s := p.errOut.String(); !strings.Contains(s, "could not be renewed in time") || !strings.HasSuffix(s, "; COMMAND was stopped\n") {
-		t.Errorf("it says %q", s)
+		t.Errorf("stderr = %q, want it to say that renewal failed and COMMAND was stopped", s)
 	}
 }
 
@@ -719,18 +719,18 @@ func TestLockTakenByForce(t *testing.T) {
 	unlock.Args = []string{"peer", "unlock", "demo", "--force"} // the flag may follow the name
 	start := time.Now()
 	if got := unlock.run(); got != 0 || !strings.Contains(unlock.out.String(), "took demo from here (pid "+strconv.Itoa(p.Process.Pid)+", sh)") {
-		t.Errorf("unlock: code %d, %s%s", got, &unlock.out, &unlock.errOut)
+		t.Errorf("unlock: exit status %d, want 0 and the evicted holder, %s%s", got, &unlock.out, &unlock.errOut)
 	}
 	if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), "COMMAND was stopped") {
-		t.Errorf("got code %d: %s", got, &p.errOut)
+		t.Errorf("exit status %d, want 76 and \"COMMAND was stopped\": %s", got, &p.errOut)
 	}
 	if d := time.Since(start); d > 20*time.Second { // the next renewal would take minutes
-		t.Errorf("told after %v", d)
+		t.Errorf("the holder exited %v after the forced release, want at most 20s", d)
 	}
 	again := peerLock(t, r)
 	again.Args = []string{"peer", "unlock", "--force", "demo"}
 	if got := again.run(); got != exit.Negative {
-		t.Errorf("unlock of a free lock: code %d: %s", got, &again.errOut)
+		t.Errorf("unlock of a free lock: exit status %d, want exit.Negative: %s", got, &again.errOut)
 	}
 }
 
@@ -751,7 +751,7 @@ func TestLockKnownLossIsShort(t *testing.T) {
 	}
 	start := time.Now()
 	if got := p.code(); got != exit.LockLost { // p.code times out long before the grace period ends
-		t.Errorf("got code %d, want %d", got, exit.LockLost)
+		t.Errorf("exit status %d, want %d", got, exit.LockLost)
 	}
 	checkPromptness(t, "the end of COMMAND", time.Since(start), 5*time.Second)
 }
@@ -805,7 +805,7 @@ func TestLockStderrClosed(t *testing.T) {
 	testenv.Eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	r.Cut()
 	if got := p.code(); got != exit.LockLost {
-		t.Errorf("got code %d, want %d", got, exit.LockLost)
+		t.Errorf("exit status %d, want %d", got, exit.LockLost)
 	}
 }
 
@@ -815,13 +815,13 @@ func TestLockBadNames(t *testing.T) {
 	for _, name := range []string{strings.Repeat("x", 513), "a\x01b", "a\nb"} {
 		p := peerLock(t, r, name, "--", "true")
 		if got := p.run(); got != exit.Usage {
-			t.Errorf("%.10q: got code %d: %s", name, got, &p.errOut)
+			t.Errorf("%.10q: exit status %d, want 64: %s", name, got, &p.errOut)
 		}
 	}
 	for _, name := range []string{"{brace}", "a b", "ü", "-"} {
 		p := peerLock(t, r, name, "--", "true")
 		if got := p.run(); got != 0 {
-			t.Errorf("%q: got code %d: %s", name, got, &p.errOut)
+			t.Errorf("%q: exit status %d, want 0: %s", name, got, &p.errOut)
 		}
 	}
 }

@@ -26,10 +26,10 @@ func TestLocksShowsForeignHolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	if reply, err := bufio.NewReader(conn).ReadString('\n'); reply != "+OK\r\n" {
-		t.Fatalf("SET: got %q, %v", reply, err)
+		t.Fatalf("SET = %q, %v, want +OK", reply, err)
 	}
 	code, table, said := runInProcess(t, nil, "locks", "--redis", "redis://"+server.Addr(), "orders")
 	if code != 0 || !regexp.MustCompile(`orders +another program  `).MatchString(table) {
-		t.Errorf("code %d, stderr %q, table:\n%s", code, said, table)
+		t.Errorf("exit status %d, want 0 and a row for another program, stderr %q, table:\n%s", code, said, table)
 	}
 }

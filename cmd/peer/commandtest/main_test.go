@@ -198,7 +198,7 @@ func cmdDev(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Setenv("PEER_HTTP_ADDR", d.Agents[0].HTTPAddr())
 	ts.Setenv("GOSSIP2", d.Agents[n-1].GossipAddr())
 	if !d.WaitConverged(20 * time.Second) {
-		ts.Fatalf("the cluster does not get whole")
+		ts.Fatalf("the cluster did not converge within 20s")
 	}
 }
 
@@ -281,7 +281,7 @@ func cmdUntil(ts *testscript.TestScript, neg bool, args []string) {
 		time.Sleep(pause)
 		pause = min(2*pause, 250*time.Millisecond)
 	}
-	ts.Fatalf("%s does not come to that", strings.Join(args, " "))
+	ts.Fatalf("timed out waiting for: %s", strings.Join(args, " "))
 }
 
 // subscribed NAME: waits until the agent at $PEER_HTTP_ADDR is ready to receive a loss notification
@@ -432,7 +432,7 @@ func TestManuals(t *testing.T) {
 	check = func(v *cmdline.Command) {
 		path := v.FullName()
 		if v.Summary == "" || strings.TrimSpace(v.Description) == "" || v.Synopsis == "" {
-			t.Errorf("%s: no short, long or form", path)
+			t.Errorf("%s lacks a summary, description or synopsis", path)
 		}
 		for _, sub := range v.Subcommands {
 			check(sub)
@@ -459,7 +459,7 @@ func TestManuals(t *testing.T) {
 			return
 		}
 		if v.Run == nil {
-			t.Errorf("%s runs nothing", path)
+			t.Errorf("%s has no Run function", path)
 		}
 		if v.Examples == "" && v.Name != "help" {
 			t.Errorf("%s: no example", path)
@@ -471,14 +471,14 @@ func TestManuals(t *testing.T) {
 		}
 		for _, f := range v.Flags {
 			if len(f.Usage) < 5 {
-				t.Errorf("%s: flag %v says nothing", path, f.Name)
+				t.Errorf("%s: flag %v has no description", path, f.Name)
 			}
 		}
 	}
 	for _, v := range cli.App().Commands {
 		check(v)
 		if !regexp.MustCompile(`(?m)^  ` + regexp.QuoteMeta(v.ListRow()[0]) + `(  |$)`).MatchString(cli.App().Overview()) {
-			t.Errorf("%s is in no list", v.FullName())
+			t.Errorf("%s is missing from the overview of commands", v.FullName())
 		}
 	}
 }

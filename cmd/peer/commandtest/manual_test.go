@@ -26,7 +26,7 @@ import (
 func TestManual(t *testing.T) {
 	files, err := filepath.Glob("../manual/[a-z]*.md")
 	if err != nil || len(files) != len(manual.Topics) {
-		t.Errorf("got %d pages and %d topics, %v", len(files), len(manual.Topics), err)
+		t.Errorf("got %d pages and %d topics, %v, want one page for each topic", len(files), len(manual.Topics), err)
 	}
 	for _, name := range manual.Topics {
 		page, ok := manual.Page(name)
@@ -34,7 +34,7 @@ func TestManual(t *testing.T) {
 			t.Errorf("topic %s has no page with a title", name)
 		}
 		if cmdline.Find(cli.App().Commands, name) != nil {
-			t.Errorf("topic %s has the name of a verb, which hides it", name)
+			t.Errorf("topic %s has the name of a command, which hides it", name)
 		}
 		for line := range strings.Lines(page) {
 			forCrontab := strings.HasPrefix(line, "    peer lock --wait 0 ") // a crontab line cannot be wrapped
@@ -119,7 +119,7 @@ func TestCommandsInTheDocumentation(t *testing.T) {
 	for _, pattern := range []string{"../../../*.md", "../manual/*.md", "../examples/*.md", "../examples/*/*.md"} {
 		files, err := filepath.Glob(pattern)
 		if err != nil || len(files) == 0 {
-			t.Fatalf("%s: got %q, %v", pattern, files, err)
+			t.Fatalf("%s: Glob = %q, %v, want more files", pattern, files, err)
 		}
 		for _, f := range files {
 			if filepath.Base(f) == "CHANGELOG.md" { // it also describes earlier releases
@@ -146,12 +146,12 @@ func TestCommandsInTheDocumentation(t *testing.T) {
 		for i, line := range append(blocks, text...) {
 			seen++
 			if said := usageErrorOf(t, shellWords(line), i < len(blocks)); said != "" {
-				t.Errorf("%s: peer %s\n%s", name, line, said)
+				t.Errorf("%s documents a command that is rejected: peer %s\n%s", name, line, said)
 			}
 		}
 	}
 	if seen < 200 {
-		t.Errorf("saw %d commands only", seen)
+		t.Errorf("found %d commands in the documentation, want at least 200", seen)
 	}
 }
 
@@ -237,7 +237,7 @@ func TestMetricsInTheManual(t *testing.T) {
 	have := names(string(body), `(?m)^# TYPE (peer_\w+)`)
 	documented := names(page, "`(peer_\\w+)`")
 	if len(have) < 30 || !slices.Equal(have, documented) {
-		t.Errorf("an agent has\n%s\nthe manual\n%s", strings.Join(have, "\n"), strings.Join(documented, "\n"))
+		t.Errorf("the metrics differ; an agent exports\n%s\nand the manual lists\n%s", strings.Join(have, "\n"), strings.Join(documented, "\n"))
 	}
 	rules, err := os.ReadFile("../examples/prometheus/alerts.yml")
 	if err != nil {
@@ -262,7 +262,7 @@ func TestFlagBeforeSubVerb(t *testing.T) {
 	for _, args := range [][]string{{"tags", "--addr", "127.0.0.1:1", "set", "a=b"}, {"services", "--addr", "127.0.0.1:1", "register", "web", "--port", "1"}} {
 		code, _, said := runInProcess(t, nil, args...)
 		if code != exit.Usage || !strings.Contains(said, "--addr is before "+args[3]) {
-			t.Errorf("%q: got code %d, %s", args, code, said)
+			t.Errorf("%q: exit status %d, want 64 and the reason, %s", args, code, said)
 		}
 	}
 }

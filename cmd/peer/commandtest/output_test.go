@@ -88,7 +88,7 @@ func TestAnswersCannotControlTheTerminal(t *testing.T) {
 	for _, c := range commands {
 		code, stdout, stderr := runInProcess(t, env, strings.Split(c, ",")...)
 		if out := stdout + stderr; out != output.Sanitize(out) || code == exit.Usage {
-			t.Errorf("peer %s: exit %d, %.150q", c, code, out)
+			t.Errorf("peer %s: exit %d, %.150q, want no usage error and no control sequences", c, code, out)
 		}
 	}
 }
@@ -108,7 +108,7 @@ func TestJSONKeepsItsValue(t *testing.T) {
 			}
 			var got map[string]string
 			if err := json.Unmarshal(out.Bytes(), &got); err != nil || got[controlSequences] != want[controlSequences] || out.String() != output.Sanitize(out.String()) {
-				t.Errorf("%q as %s: got %q, %v", text, kind, &out, err)
+				t.Errorf("%q as %s: decoded value = %q, %v, want the original value, and no control sequences in the output", text, kind, &out, err)
 			}
 		}
 	}
@@ -120,7 +120,7 @@ func TestLogCannotControlTheTerminal(t *testing.T) {
 		p := &output.Printer{Stderr: &out}
 		p.Logger("", format == "json").Info("http request", "path", "/"+controlSequences)
 		if s := out.String(); s != output.Sanitize(s) || !strings.Contains(s, "2J") {
-			t.Errorf("%s: got %q", format, s)
+			t.Errorf("%s: log = %q, want the text without control sequences", format, s)
 		}
 	}
 }

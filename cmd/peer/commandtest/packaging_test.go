@@ -29,7 +29,7 @@ func TestUnit(t *testing.T) {
 	}
 	for _, line := range []string{"Type=notify", "TimeoutStopSec=10s", "WatchdogSec=60s", "RestartPreventExitStatus=64 78", "NoNewPrivileges=yes", "RuntimeDirectoryMode=0755", "RuntimeDirectoryPreserve=yes", "StartLimitIntervalSec=0"} {
 		if !strings.Contains(string(unit), "\n"+line+"\n") {
-			t.Errorf("no line %s", line)
+			t.Errorf("the unit lacks the line %s", line)
 		}
 	}
 	for setting, hidden := range map[string]string{
@@ -43,11 +43,11 @@ func TestUnit(t *testing.T) {
 	}
 	start := regexp.MustCompile(`(?m)^ExecStart=/usr/bin/peer (.*)$`).FindSubmatch(unit)
 	if start == nil {
-		t.Fatal("no ExecStart")
+		t.Fatal("the unit has no matching ExecStart line")
 	}
 	cmd := exec.Command("peer", append(strings.Fields(string(start[1])), "--help")...)
 	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v: %s", err, out)
+		t.Errorf("the unit's ExecStart command failed: %v: %s", err, out)
 	}
 	// Check the packaged configuration file too.
 	cfg, err := agent.ReadConfig(agent.Sources{File: "../packaging/systemd/peer.yaml"})
@@ -55,7 +55,7 @@ func TestUnit(t *testing.T) {
 		t.Fatal(err)
 	}
 	if cfg.DataDir != "/var/lib/peer" || cfg.Access.OperatorGroup != "peer" {
-		t.Errorf("got %+v", cfg)
+		t.Errorf("packaged configuration = %+v, want the data directory /var/lib/peer and the operator group peer", cfg)
 	}
 }
 
@@ -70,7 +70,7 @@ func TestElectUnit(t *testing.T) {
 	}
 	words := strings.Fields(os.Expand(start, func(name string) string { return values[name] }))
 	if out, err := exec.Command("peer", words...).CombinedOutput(); err != nil {
-		t.Errorf("%q: %v: %s", words, err, out)
+		t.Errorf("peer %q failed: %v: %s", words, err, out)
 	}
 	unit, err := os.ReadFile(file)
 	if err != nil {
@@ -108,7 +108,7 @@ func TestPackageContents(t *testing.T) {
 	}
 	files, err := filepath.Glob("../packaging/*/*")
 	if err != nil || len(files) < 5 {
-		t.Errorf("got %q, %v", files, err)
+		t.Errorf("Glob = %q, %v, want more files", files, err)
 	}
 	for _, f := range files {
 		if !slices.Contains(sources, filepath.ToSlash(filepath.Join("cmd/peer/commandtest", f))) {
@@ -139,7 +139,7 @@ func TestBashCompletion(t *testing.T) {
 		cmd.Env = append(os.Environ(), "PEER_HTTP_ADDR="+addr, "PEER_CONFIG="+emptyFile(t))
 		out, err := cmd.Output()
 		if err != nil {
-			t.Fatalf("%s: %v", line, err)
+			t.Fatalf("completing %s failed: %v", line, err)
 		}
 		return strings.Fields(string(out))
 	}
@@ -156,11 +156,11 @@ func TestBashCompletion(t *testing.T) {
 		"peer locks backup@d":      "db1",
 	} {
 		if got := complete(line); strings.Join(got, " ") != want {
-			t.Errorf("%s: got %q, want %s", line, got, want)
+			t.Errorf("%s: completions = %q, want %s", line, got, want)
 		}
 	}
 	if got := complete("peer next --policy="); !slices.Contains(got, "fastest") {
-		t.Errorf("--policy=: got %q", got)
+		t.Errorf("--policy=: completions = %q, want fastest among them", got)
 	}
 	// This fake peer creates a marker file whenever it is run.
 	dir := t.TempDir()
@@ -171,10 +171,10 @@ func TestBashCompletion(t *testing.T) {
 	}
 	complete(fake + " lock demo -- touch x")
 	if b, err := os.ReadFile(mark); err == nil {
-		t.Errorf("behind -- peer was asked: %s", bytes.TrimSpace(b))
+		t.Errorf("completion after -- ran peer, want no call: %s", bytes.TrimSpace(b))
 	}
 	complete(fake + " lock dem")
 	if _, err := os.ReadFile(mark); err != nil {
-		t.Error("before -- peer was not asked")
+		t.Error("completion before -- did not run peer")
 	}
 }

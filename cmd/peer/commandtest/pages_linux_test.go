@@ -45,6 +45,6 @@ func TestReturnPages(t *testing.T) {
 		t.Errorf("%d kB of files resident before, %d kB after, want less than half", before, after)
 	}
 	if build, ok := debug.ReadBuildInfo(); !ok || build.GoVersion == "" {
-		t.Errorf("after it the program does not find its own build: %+v", build)
+		t.Errorf("ReadBuildInfo after releasing the pages = %+v, want the Go version", build)
 	}
 }

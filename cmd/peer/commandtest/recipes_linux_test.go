@@ -250,7 +250,7 @@ func (f *fleet) awaitAlarm(name string, firstFailure time.Time) {
 func (f *fleet) requireNoAlarm() {
 	f.Helper()
 	if s := f.agents["c"].Status(f.Context()); !s.Verdict.OK || len(s.Expected.Problems) > 0 {
-		f.Fatalf("an alarm: %+v, %+v", s.Verdict, s.Expected)
+		f.Fatalf("the status has verdict %+v and expectations %+v, want no problem", s.Verdict, s.Expected)
 	}
 }
 
@@ -283,12 +283,12 @@ func TestRecipeForCron(t *testing.T) {
 				var output strings.Builder
 				for _, job := range jobs {
 					if code := job.code(); code != 0 {
-						t.Errorf("exit %d", code)
+						t.Errorf("exit status %d, want 0", code)
 					}
 					output.WriteString(job.out.String() + job.errOut.String())
 				}
 				if starts := len(f.starts(fleetHosts...)); starts != 1 || output.String() != "done\n" {
-					t.Errorf("the job was started %d times, and the hosts print %q", starts, &output)
+					t.Errorf("the job was started %d times, and the hosts print %q, want one start and \"done\"", starts, &output)
 				}
 				_, history, _ := runInProcess(t, nil, "history", "--redis=redis://"+f.redis.Addr(), "-o", "json", "nightly")
 				if !strings.Contains(history, `"exited"`) {
@@ -327,7 +327,7 @@ func TestRecipesWithABadHost(t *testing.T) {
 			t.Errorf("the trials do not back off: %v, and later %v", first, last)
 		}
 		if strings.Contains(f.log.String(), "--restart") {
-			t.Error("the repeated flag is mentioned")
+			t.Error("the log mentions --restart, want no warning about the repeated flag")
 		}
 	})
 	t.Run("shards", func(t *testing.T) {
@@ -345,7 +345,7 @@ func TestRecipesWithABadHost(t *testing.T) {
 		}
 		// Trials are due after 10 and 30 s.
 		if trials := len(f.starts("a")) - before; trials < 1 || trials > 3 {
-			t.Errorf("%d trials in 40 s", trials)
+			t.Errorf("%d trials in 40 s, want 1 to 3", trials)
 		}
 	})
 }
@@ -374,7 +374,7 @@ func TestRecipesWithABadRelease(t *testing.T) {
 			f.signalAll(syscall.SIGTERM) // systemctl restart
 			f.awaitAlarm(r.name(), time.Now())
 			if code, _, said := runInProcess(t, nil, "history", "--addr=unix://"+f.agents["c"].Socket(), "--forget", r.name()); code != 0 {
-				t.Fatalf("forget: exit %d: %s", code, said)
+				t.Fatalf("forget: exit status %d, want 0: %s", code, said)
 			}
 			f.requireNoAlarm()
 		})
@@ -413,7 +413,7 @@ func TestRecipesWithABadRelease(t *testing.T) {
 		for _, step := range [][]string{{"handover", "work"}, {"drain", "--until-stopped", "--wait=10s"}} {
 			lock, _ := agentClient(f, f.agents["c"]).Lock(f.Context(), "work")
 			if code, _, said := runInProcess(t, []string{"PEER_HTTP_ADDR=unix://" + f.agents[lock.Holder.Node].Socket()}, step...); code != 0 {
-				t.Fatalf("%s: exit %d: %s", step, code, said)
+				t.Fatalf("%s: exit status %d, want 0: %s", step, code, said)
 			}
 			testenv.Eventually(t, "the next leader runs", func() bool {
 				owned, _, unowned := f.owners("work")
@@ -439,6 +439,6 @@ func TestRecipeWithWorkersThatFinish(t *testing.T) {
 		f.requireNoAlarm()
 	}
 	if starts := len(f.starts(fleetHosts...)); starts < 5*12 || strings.Contains(f.log.String(), "failing") {
-		t.Errorf("the workers were started %d times, or are called failing", starts)
+		t.Errorf("the workers were started %d times, want at least 60 and none logged as failing", starts)
 	}
 }

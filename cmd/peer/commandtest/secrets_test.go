@@ -90,7 +90,7 @@ func TestNoSecretIsShown(t *testing.T) {
 	said["the log"] = log.String()
 	for what, text := range said {
 		if text == "" {
-			t.Errorf("%s says nothing", what)
+			t.Errorf("%s produced no output", what)
 		}
 		if i := strings.Index(text, "CANARY"); i >= 0 || strings.Contains(text, key) {
 			t.Errorf("%s shows a secret: %s", what, text[max(i-100, 0):min(max(i, 0)+100, len(text))])

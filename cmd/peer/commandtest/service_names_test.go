@@ -122,7 +122,7 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 		code, _, said := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, append(args, "--", e.name)...)
 		lacksWarning := !api.HasDNSName(e.name) && !strings.Contains(said, "DNS clients")
 		if code != 0 || lacksWarning {
-			t.Errorf("register %+v: exit code %d, and it says %q", e, code, said)
+			t.Errorf("register %+v: exit status %d, stderr %q, want 0 and any expected warning", e, code, said)
 		}
 	}
 	await := func(n int) {
@@ -184,7 +184,7 @@ func peerOutput(t *testing.T, a *agent.Agent, args ...string) string {
 	t.Helper()
 	code, out, said := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.Socket()}, args...)
 	if code != 0 {
-		t.Errorf("peer %.40q: exit code %d: %.300s", args, code, said)
+		t.Errorf("peer %.40q: exit status %d, want 0: %.300s", args, code, said)
 	}
 	return out
 }
@@ -258,7 +258,7 @@ func dnsShows(t *testing.T, a *agent.Agent, e serviceEntry) bool {
 	ask := func(name string, qtype uint16) []dns.RR {
 		m, _, err := (&dns.Client{Net: "tcp", Timeout: 20 * time.Second}).Exchange(new(dns.Msg).SetQuestion(name, qtype), a.DNSAddr())
 		if err != nil {
-			t.Fatalf("%s: %v", name, err)
+			t.Fatalf("DNS query for %s failed: %v", name, err)
 		}
 		if m.Rcode != dns.RcodeSuccess {
 			return nil

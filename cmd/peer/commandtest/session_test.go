@@ -75,7 +75,7 @@ func newSession(t *testing.T) *session {
 func (s *session) start(host, command string) {
 	s.t.Helper()
 	if p := s.screen[host]; p != nil {
-		s.t.Fatalf("%s: still runs when %q comes", host, command)
+		s.t.Fatalf("%s: the previous command is still running at %q", host, command)
 	}
 	line := command
 	if strings.HasPrefix(line, "peer ") {
@@ -178,7 +178,7 @@ func (s *session) play(line string) {
 	case line[1:] == "^C":
 		s.screen[host].enter(keyInterrupt)
 	default:
-		s.t.Fatalf("what is %q?", line)
+		s.t.Fatalf("unknown line in the session script: %q", line)
 	}
 }
 
@@ -236,6 +236,6 @@ func TestLockSession(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got != string(want) {
-		t.Errorf("it differs from %s, which -update writes anew. Got:\n%s", golden, got)
+		t.Errorf("the transcript differs from %s; -update rewrites it. Got:\n%s", golden, got)
 	}
 }

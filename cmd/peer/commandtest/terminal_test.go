@@ -165,7 +165,7 @@ func TestLockTerminalCommandReads(t *testing.T) {
 	s.enter("hello\n")
 	s.expect("got:hello")
 	if got := s.code(); got != 4 || strings.Contains(s.all(), "no terminal") {
-		t.Errorf("got code %d, screen %q", got, s.all())
+		t.Errorf("exit status %d, want 4 and a terminal for COMMAND, screen %q", got, s.all())
 	}
 }
 
@@ -183,7 +183,7 @@ func TestLockTerminalFromTheStart(t *testing.T) {
 	}
 	s.expect("all done")
 	if got := strings.Count(s.all(), "<0>"); got != n {
-		t.Errorf("it had the terminal %d times of %d; the screen shows %q", got, n, s.all())
+		t.Errorf("COMMAND started in the foreground %d times, want %d; the screen shows %q", got, n, s.all())
 	}
 }
 
@@ -215,14 +215,14 @@ func TestLockTerminalInterrupt(t *testing.T) {
 	s.expect("int 2")
 	_ = s.cmd.Process.Signal(syscall.SIGTERM)
 	if got := s.code(); got != 5 || strings.Contains(s.all(), "int 3") {
-		t.Errorf("got code %d, screen %q", got, s.all())
+		t.Errorf("exit status %d, want 5 and no third interrupt, screen %q", got, s.all())
 	}
 	// Use exec, because dash swallows a ^C that arrives while it forks, even without peer.
 	s = openTerminal(t, peerLock(t, r, "demo", "--", "sh", "-c", `echo ready; exec sleep 60`).Cmd)
 	s.expect("ready")
 	s.enter(keyInterrupt)
 	if got := s.code(); got != 130 {
-		t.Errorf("got code %d, screen %q", got, s.all())
+		t.Errorf("exit status %d, want 130, screen %q", got, s.all())
 	}
 }
 
@@ -264,7 +264,7 @@ func TestTerminalInterruptEndsScript(t *testing.T) {
 			s.enter("exit\n")
 			s.code()
 			if strings.Contains(s.all(), "next step") {
-				t.Errorf("the script goes on; the screen shows %q", s.all())
+				t.Errorf("the script continued after ^C; the screen shows %q", s.all())
 			}
 		})
 	}
@@ -294,7 +294,7 @@ func TestLockTerminalShowsTheQueue(t *testing.T) {
 	s.expect("1st in line")
 	s.enter(keyInterrupt)
 	if got := s.code(); got != 130 {
-		t.Errorf("^C while waiting: code %d, screen %q", got, s.all())
+		t.Errorf("^C while waiting: exit status %d, want 130, screen %q", got, s.all())
 	}
 	_ = held.Release(context.Background())
 }
@@ -315,7 +315,7 @@ func TestLockTerminalRedisGone(t *testing.T) {
 	s.expect("cannot get demo, retrying")
 	r.Heal()
 	s.expect("Redis works again")
-	testenv.Eventually(t, "it answers this client too", func() bool {
+	testenv.Eventually(t, "Redis responds to the test's client too", func() bool {
 		_, err := c.Inspect(t.Context(), "demo")
 		return err == nil
 	})
@@ -324,7 +324,7 @@ func TestLockTerminalRedisGone(t *testing.T) {
 	}
 	s.expect("in\r\n")
 	if got := s.code(); got != 0 {
-		t.Errorf("got code %d", got)
+		t.Errorf("exit status %d, want 0", got)
 	}
 }
 
@@ -495,7 +495,7 @@ func TestLockTerminalSuspendedTooLong(t *testing.T) {
 	s.enter("echo code=$?\n")
 	s.expect("code=76")
 	if !strings.Contains(s.all(), "terminated") {
-		t.Errorf("COMMAND was not told; the screen shows %q", s.all())
+		t.Errorf("COMMAND did not get TERM; the screen shows %q", s.all())
 	}
 }
 
@@ -525,10 +525,10 @@ func TestLockTerminalClosed(t *testing.T) {
 	s.expect("ready")
 	s.master.Close()
 	if got := s.code(); got != 129 {
-		t.Errorf("got code %d", got)
+		t.Errorf("exit status %d, want 129", got)
 	}
 	if info := inspect(t, lockClient(t, r), "demo"); info.Holder != nil {
-		t.Errorf("still held by %v", info.Holder)
+		t.Errorf("the lock is still held by %v, want it released", info.Holder)
 	}
 }
 
@@ -548,13 +548,13 @@ func TestLockTerminalClosedOnStubbornCommand(t *testing.T) {
 	})
 	n := startNextHolder(t, r, pids)
 	looker := lockClient(t, r)
-	testenv.Eventually(t, "the next one waits", func() bool { return len(inspect(t, looker, "demo").Waiters) == 1 })
+	testenv.Eventually(t, "the next holder is in the queue", func() bool { return len(inspect(t, looker, "demo").Waiters) == 1 })
 	held := inspect(t, looker, "demo").Fence
 	s.master.Close()
 	time.Sleep(500 * time.Millisecond) // allow time for any unwanted effect
 	for _, pid := range pids {
 		if !isRunning(pid) {
-			t.Errorf("%d of %v is gone: it traps HUP and TERM", pid, pids)
+			t.Errorf("process %d of %v has exited, want it running because it traps HUP and TERM", pid, pids)
 		}
 	}
 	if info := inspect(t, looker, "demo"); info.Fence != held || info.Holder == nil {
@@ -562,7 +562,7 @@ func TestLockTerminalClosedOnStubbornCommand(t *testing.T) {
 	}
 	_ = s.cmd.Process.Kill()
 	if got := n.code(); got != 0 || n.out.Len() > 0 {
-		t.Errorf("the next holder ends with %d; alive when it began: %q", got, &n.out)
+		t.Errorf("the next holder exited with %d and found the processes %q alive, want 0 and none", got, &n.out)
 	}
 }
 

@@ -37,10 +37,10 @@ func TestScriptUnderSetsidLeadsItsGroup(t *testing.T) {
 		t.Errorf("the child is in group %d, want that of the script, %d; %v", group, script, err)
 	}
 	if code, _, stderr := runInProcess(t, nil, "unlock", "--force", "--redis", "redis://"+r.Addr(), "loss"); code != 0 {
-		t.Fatalf("unlock: exit code %d: %s", code, stderr)
+		t.Fatalf("unlock: exit status %d, want 0: %s", code, stderr)
 	}
 	if code := p.code(); code != exit.LockLost || isRunning(script) || isRunning(child) {
-		t.Errorf("after a loss: exit code %d; the script runs: %v; its child runs: %v", code, isRunning(script), isRunning(child))
+		t.Errorf("after a loss: exit code %d; the script runs: %v; its child runs: %v, want 76 and both stopped", code, isRunning(script), isRunning(child))
 	}
 }
 
@@ -63,9 +63,9 @@ func TestLocksWithoutThePasswordAsksTheAgent(t *testing.T) {
 		return code, strings.TrimSpace(p.out.String() + p.errOut.String())
 	}
 	if code, said := locks("redis://" + r.Addr()); code != 0 || said != "demo" {
-		t.Errorf("the agent's Redis: exit code %d: %s", code, said)
+		t.Errorf("the agent's Redis: exit status %d, want 0 and demo: %s", code, said)
 	}
 	if code, said := locks("redis://" + r.Addr() + "/1"); code != exit.Refused {
-		t.Errorf("another database: exit code %d: %s", code, said)
+		t.Errorf("another database: exit status %d, want 77: %s", code, said)
 	}
 }

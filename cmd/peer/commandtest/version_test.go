@@ -20,7 +20,7 @@ func TestVersionOf(t *testing.T) {
 		{"a modified release", "v0.4.0", "v0.4.0+dirty", "v0.4.0+dirty"},
 	} {
 		if got := cli.VersionOf(c.source, c.module); got != c.want {
-			t.Errorf("%s: got %s, want %s", c.name, got, c.want)
+			t.Errorf("%s: VersionOf = %s, want %s", c.name, got, c.want)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func TestWatchEvents(t *testing.T) {
 		var out, errOut strings.Builder
 		code := cli.Run(t.Context(), cmdline.Process{Stdin: strings.NewReader("from a pipe"), Stdout: &out, Stderr: &errOut}, append([]string{"event", "--addr", socket}, args...))
 		if code != 0 || out.String() != "sent "+args[0]+"\n" {
-			t.Fatalf("code %d: %s%s", code, &out, &errOut)
+			t.Fatalf("exit status %d, want 0 and \"sent\": %s%s", code, &out, &errOut)
 		}
 	}
 	send("deploy", "before anybody watches")
@@ -76,7 +76,7 @@ func TestWatchEvents(t *testing.T) {
 	}
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 {
-		t.Errorf("code %d: %s", code, &p.errOut)
+		t.Errorf("exit status %d, want 143: %s", code, &p.errOut)
 	}
 
 	for _, tt := range []struct{ args, says string }{
@@ -92,7 +92,7 @@ func TestWatchEvents(t *testing.T) {
 		{"watch --attempts 2 web -- true", "--attempts goes with --event"},
 	} {
 		if code, _, said := runInProcess(t, nil, strings.Fields(tt.args)...); code == 0 || !strings.Contains(said, tt.says) {
-			t.Errorf("%.40s: code %d, %s", tt.args, code, said)
+			t.Errorf("%.40s: code %d, %s, want a failure with %q", tt.args, code, said, tt.says)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestWatchGivesEventsUp(t *testing.T) {
 	testenv.Eventually(t, "both are reported", func() bool { return strings.Count(p.errOut.String(), "is given up after attempt 2") == 2 })
 	for _, name := range []string{"deploy", "restart"} {
 		if code, out, said := eventWait(t, a, "1m", name, "v3"); code != 0 {
-			t.Errorf("a sender of %s that waits: code %d: %s%s", name, code, out, said)
+			t.Errorf("a sender of %s that waits: exit status %d, want 0: %s%s", name, code, out, said)
 		}
 	}
 }
@@ -132,13 +132,13 @@ func TestWatchNamesABlockedQueue(t *testing.T) {
 	awaitSubscriber(t, a)
 	sendEvent(t, a, "deploy", "typo")
 	sendEvent(t, a, "deploy", "v2")
-	testenv.Eventually(t, "it advises --attempts", func() bool { return strings.Contains(p.errOut.String(), ": 1; with --attempts N") })
+	testenv.Eventually(t, "the watch suggests --attempts", func() bool { return strings.Contains(p.errOut.String(), ": 1; with --attempts N") })
 }
 
 func sendEvent(t testing.TB, a *agent.Agent, name, payload string) {
 	t.Helper()
 	if code, _, said := runInProcess(t, nil, "event", "--addr", "unix://"+a.Socket(), name, payload); code != 0 {
-		t.Fatalf("code %d: %s", code, said)
+		t.Fatalf("exit status %d, want 0: %s", code, said)
 	}
 }
 
@@ -202,7 +202,7 @@ func TestWatchEventsOutliveRedis(t *testing.T) {
 	testenv.Eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || strings.Contains(p.errOut.String(), "canceled") {
-		t.Errorf("code %d: %s", code, &p.errOut)
+		t.Errorf("exit status %d, want 143 and no \"canceled\": %s", code, &p.errOut)
 	}
 }
 
@@ -223,7 +223,7 @@ func TestWatchEventsRefused(t *testing.T) {
 	p := peerLock(t, nil)
 	p.Args = []string{"peer", "watch", "--addr", s.URL, "--event", "deploy", "--", "true"}
 	if code := p.start().code(); code != exit.Refused || !strings.Contains(p.errOut.String(), "not for you") {
-		t.Errorf("code %d: %s", code, &p.errOut)
+		t.Errorf("exit status %d, want 77 and the agent's reason: %s", code, &p.errOut)
 	}
 }
 
@@ -261,7 +261,7 @@ func TestWatchEventsOfALateJoin(t *testing.T) {
 	peerWatch(t, b, nil, "--event", "deploy", "--", "sh", "-c", `{ cat; echo; } >>"$0"`, in.path).start()
 	awaitSubscriber(t, b)
 	if code, _, said := runInProcess(t, nil, "join", "--addr", "unix://"+b.Socket(), a.GossipAddr()); code != 0 {
-		t.Fatalf("code %d: %s", code, said)
+		t.Fatalf("exit status %d, want 0: %s", code, said)
 	}
 	testenv.Eventually(t, "b has joined", func() bool {
 		m, err := agentClient(t, a).Members(t.Context(), api.MembersQuery{})

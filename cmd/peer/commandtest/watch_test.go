@@ -84,7 +84,7 @@ func (in inputLog) all() []string {
 		}
 		var g api.ServiceGroup
 		if err := json.Unmarshal([]byte(line), &g); err != nil || g.Name != "web" {
-			in.t.Fatalf("COMMAND got %q, %v", line, err)
+			in.t.Fatalf("COMMAND got %q, %v, want the service web as JSON", line, err)
 		}
 		var run []string
 		for _, i := range g.Instances {
@@ -133,10 +133,10 @@ func TestWatchFollows(t *testing.T) {
 	in.await("", "127.0.0.1:8080", "127.0.0.1:8081", "", "127.0.0.1:8081", "")
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || p.errOut.Len() > 0 {
-		t.Errorf("code %d: %s", code, &p.errOut)
+		t.Errorf("exit status %d, want 143 and no stderr: %s", code, &p.errOut)
 	}
 	if got := p.out.String(); got != "web 0\nweb 1\nweb 1\nweb 0\nweb 1\nweb 0\n" {
-		t.Errorf("its environment: %q", got)
+		t.Errorf("COMMAND's environment over all runs = %q, want web with the counts 0, 1, 1, 0, 1, 0", got)
 	}
 }
 
@@ -197,7 +197,7 @@ func TestWatchCoalesces(t *testing.T) {
 	for port := 8002; port < 8006; port++ {
 		registerWeb(t, a, port)
 	}
-	testenv.Eventually(t, "it knows of the last", func() bool { return knows("8005") })
+	testenv.Eventually(t, "the watch has seen the last change", func() bool { return knows("8005") })
 	if err := os.Remove(gate); err != nil {
 		t.Fatal(err)
 	}
@@ -217,7 +217,7 @@ func TestWatchRunsAgain(t *testing.T) {
 	in.await("127.0.0.1:8000", "127.0.0.1:8000", "127.0.0.1:8000", "127.0.0.1:8001")
 	_ = p.Process.Signal(syscall.SIGINT)
 	if code := p.code(); code != 130 || strings.Count(p.errOut.String(), "peer watch: COMMAND ended with 4; retrying in ") != 2 {
-		t.Errorf("code %d: %s", code, &p.errOut)
+		t.Errorf("exit status %d, want 130 and two retry messages: %s", code, &p.errOut)
 	}
 }
 
@@ -233,14 +233,14 @@ func TestWatchOneHostAtATime(t *testing.T) {
 	for _, at := range []*agent.Agent{a, b, a, b} {
 		peerWatch(t, at, r, "--lock", "reload", "web", "--", "sh", "-c", script, d.path).start()
 	}
-	testenv.Eventually(t, "each has begun", func() bool { return len(d.lines()) == 4*4 })
+	testenv.Eventually(t, "each watch has run once", func() bool { return len(d.lines()) == 4*4 })
 	registerWeb(t, a, 8000)
-	testenv.Eventually(t, "each has followed", func() bool { return len(d.lines()) == 8*4 })
+	testenv.Eventually(t, "each watch has run for the change", func() bool { return len(d.lines()) == 8*4 })
 	last := ""
 	for i := 0; i < 32; i += 4 {
 		run := d.lines()[i : i+4]
 		if run[0] != "in" || run[2] != "out" || run[1] != run[3] || run[1] == last {
-			t.Errorf("two at a time: %v", d.lines())
+			t.Errorf("the runs overlap, want one at a time: %v", d.lines())
 			break
 		}
 		last = run[1]
@@ -261,12 +261,12 @@ func TestWatchKeepsItsPlace(t *testing.T) {
 		t.Fatal(err)
 	}
 	registerWeb(t, a, 8000)
-	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
+	testenv.Eventually(t, "peer is in the lock's queue", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
 	for _, s := range []syscall.Signal{syscall.SIGWINCH, syscall.SIGCONT, syscall.SIGUSR1} {
 		_ = p.Process.Signal(s)
 		time.Sleep(100 * time.Millisecond) // the test holds whether or not the signal was handled yet
 		if n := len(inspect(t, c, "reload").Waiters); n != 1 {
-			t.Errorf("%v: %d wait", s, n)
+			t.Errorf("%v: the queue has %d waiters, want 1", s, n)
 		}
 	}
 	if err := held.Release(t.Context()); err != nil {
@@ -275,7 +275,7 @@ func TestWatchKeepsItsPlace(t *testing.T) {
 	in.await("", "127.0.0.1:8000")
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || p.errOut.Len() > 0 {
-		t.Errorf("code %d: %s", code, &p.errOut)
+		t.Errorf("exit status %d, want 143 and no stderr: %s", code, &p.errOut)
 	}
 }
 
@@ -305,12 +305,12 @@ func TestWatchOutlivesRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	registerWeb(t, a, 8002)
-	testenv.Eventually(t, "it knows of the last", func() bool { return knows("8002") })
+	testenv.Eventually(t, "the watch has seen the last change", func() bool { return knows("8002") })
 	r.Heal()
 	in.await("127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002")
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || !strings.Contains(p.errOut.String(), "COMMAND was stopped; retrying in ") {
-		t.Errorf("code %d: %s", code, &p.errOut)
+		t.Errorf("exit status %d, want 143 and a retry message: %s", code, &p.errOut)
 	}
 }
 
@@ -366,7 +366,7 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 	a = begin(freeAddr())
 	testenv.Eventually(t, "it does not believe one that knows of nobody", says("has not joined"))
 	if got := in.all(); len(got) != 2 {
-		t.Errorf("COMMAND was run for %q", got)
+		t.Errorf("COMMAND was run for %q, want 2 runs", got)
 	}
 	mark()
 	a.Kill()
@@ -376,7 +376,7 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 	in.await("127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002")
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 {
-		t.Errorf("code %d", code)
+		t.Errorf("exit status %d, want 143", code)
 	}
 }
 
@@ -388,7 +388,7 @@ func TestWatchHeedsSignals(t *testing.T) {
 	d.await(1)
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || strings.Join(d.lines(), "") != "12" {
-		t.Errorf("while COMMAND runs: code %d, %v: %s", code, d.lines(), &p.errOut)
+		t.Errorf("while COMMAND runs: exit status %d, want 143 and the lines 1 and 2, %v: %s", code, d.lines(), &p.errOut)
 	}
 	// TERM also stops the watch during the splay delay.
 	in := newInputLog(t)
@@ -398,7 +398,7 @@ func TestWatchHeedsSignals(t *testing.T) {
 	time.Sleep(200 * time.Millisecond) // the test holds whether or not the change has arrived yet
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || len(in.all()) != 1 {
-		t.Errorf("during its splay: code %d, %v: %s", code, in.all(), &p.errOut)
+		t.Errorf("during its splay: exit status %d, want 143 and one run, %v: %s", code, in.all(), &p.errOut)
 	}
 	// Killing peer also kills COMMAND.
 	pids := newLineLog(t)
@@ -418,7 +418,7 @@ func TestWatchOnce(t *testing.T) {
 	p := peerWatch(t, a, r, "--once", "--lock", "x", "web", "--", "sh", "-c", `cat; test -z "$PEER_HTTP_TOKEN"`)
 	p.Env = append(p.Env, "PEER_HTTP_TOKEN=secret")
 	if code := p.run(); code != 0 || !strings.HasPrefix(p.out.String(), `{"name":"web",`) || !strings.Contains(p.out.String(), `"port":8000`) {
-		t.Errorf("code %d, %s: %s", code, &p.out, &p.errOut)
+		t.Errorf("exit status %d, want 0 and web on port 8000, %s: %s", code, &p.out, &p.errOut)
 	}
 	for _, c := range []struct {
 		args []string
@@ -466,20 +466,20 @@ func TestWatchWaitsForALockOfTheAgent(t *testing.T) {
 		return p.start()
 	}
 	p := watch()
-	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
+	testenv.Eventually(t, "peer is in the lock's queue", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || p.errOut.Len() > 0 {
-		t.Errorf("stopped while it waits: code %d: %s", code, &p.errOut)
+		t.Errorf("stopped while it waits: exit status %d, want 143 and no stderr: %s", code, &p.errOut)
 	}
 	p = watch()
-	testenv.Eventually(t, "it waits", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
+	testenv.Eventually(t, "peer is in the lock's queue", func() bool { return len(inspect(t, c, "reload").Waiters) == 1 })
 	if err := l.Release(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	testenv.Eventually(t, "COMMAND reads the members", func() bool { b, _ := os.ReadFile(read); return strings.HasSuffix(string(b), "}\n") })
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 {
-		t.Errorf("stopped while COMMAND runs: code %d: %s", code, &p.errOut)
+		t.Errorf("stopped while COMMAND runs: exit status %d, want 143: %s", code, &p.errOut)
 	}
 }
 
@@ -498,7 +498,7 @@ func TestWatchBeforeAnAgentWithTLS(t *testing.T) {
 	p.Env = append(p.Env, "PEER_HTTP_ADDR=", "PEER_NAME=", "PEER_CONFIG="+file, "XDG_RUNTIME_DIR="+dir)
 	p.start()
 	defer func() { t.Log(&p.errOut) }()
-	testenv.Eventually(t, "it waits", func() bool { return strings.Contains(p.errOut.String(), "until it answers") })
+	testenv.Eventually(t, "peer reports that it is waiting", func() bool { return strings.Contains(p.errOut.String(), "until it answers") })
 	startAgent(t, "a", func(c *agent.Config) {
 		c.HTTP.Addr = addr
 		c.HTTP.Socket = dir + "/peer/peer.sock"
@@ -559,7 +559,7 @@ func TestWatchOutlivesPassword(t *testing.T) {
 	defer said.Close()
 	p.Stderr = said
 	p.start()
-	testenv.Eventually(t, "it is refused", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "retrying") })
+	testenv.Eventually(t, "peer reports the refusal", func() bool { b, _ := os.ReadFile(said.Name()); return strings.Contains(string(b), "retrying") })
 	write("new")
 	in.await("")
 }

@@ -17,10 +17,10 @@ func TestEnclosingLocks(t *testing.T) {
 	env = env.ForChild() // like a child of peer watch, which holds no lock
 	for name, want := range map[string][]int64{"a b=1": nil, "a b=2": {102}, "a b=33": {133}, "a b": nil} {
 		if got := env.EnclosingFences(name); !slices.Equal(got, want) {
-			t.Errorf("%s: got %v, want %v", name, got, want)
+			t.Errorf("%s: EnclosingFences = %v, want %v", name, got, want)
 		}
 	}
 	if got := (environ.List{"A=1"}).ForChild(); !slices.Equal(got, []string{"A=1"}) {
-		t.Errorf("got %q outside any lock", got)
+		t.Errorf("ForChild = %q outside any lock, want only A=1", got)
 	}
 }

@@ -33,15 +33,15 @@ func TestAheadStart(t *testing.T) {
 		var err error
 		mustReturn(t, "Start", func() { g, err = ahead.Start(cfg) })
 		if err != nil {
-			t.Fatalf("%v: %v", sig, err)
+			t.Fatalf("%v: Start failed: %v", sig, err)
 		}
 		if got := parentOf(t, g.PID()); (got == waiting) != same {
-			t.Errorf("%v: the guard is %d, the waiting one was %d", sig, got, waiting)
+			t.Errorf("%v: the guard is %d and the prepared guard was %d, want same = %v", sig, got, waiting, same)
 		}
 		mustReturn(t, "Close", ahead.Close)
 		g.Signal(syscall.SIGTERM)
 		if r := result(t, g); r.Signal != syscall.SIGTERM {
-			t.Errorf("%v: got %+v, want SIGTERM", sig, r)
+			t.Errorf("%v: Result = %+v, want SIGTERM", sig, r)
 		}
 	}
 }
@@ -67,7 +67,7 @@ func TestNothingLeaks(t *testing.T) {
 			for free := range 7 { // two pipes, and copies of two ends and of Conn
 				withDescriptors(free, func() {
 					if _, err := guard.Start(cfg); !errors.Is(err, syscall.EMFILE) {
-						t.Errorf("%d descriptors: got %v, want EMFILE", free, err)
+						t.Errorf("%d descriptors: Start = %v, want EMFILE", free, err)
 					}
 				})
 			}
@@ -141,7 +141,7 @@ func TestDismiss(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := result(t, g); r.Code != 3 {
-		t.Errorf("got %+v, want code 3", r)
+		t.Errorf("Result = %+v, want code 3", r)
 	}
 	g.Extend(deadlines(time.Minute, time.Second))
 	time.Sleep(50 * time.Millisecond) // allow time for any unwanted effect

@@ -166,7 +166,7 @@ func TestEndsAsTheCommandEnds(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := result(t, g); got != want {
-			t.Errorf("%s: got %+v, want %+v", script, got, want)
+			t.Errorf("%s: Result = %+v, want %+v", script, got, want)
 		}
 	}
 }
@@ -185,7 +185,7 @@ func TestStdin(t *testing.T) {
 	}
 	fmt.Fprintln(out, 7)
 	if r := result(t, g); r.Code != 7 {
-		t.Errorf("got %+v, want the code that it read", r)
+		t.Errorf("Result = %+v, want the code that it read", r)
 	}
 }
 
@@ -232,19 +232,19 @@ func TestCannotStart(t *testing.T) {
 		_, err := run(t, "", func(c *guard.Config) { c.Path = path })
 		var se *guard.StartError
 		if !errors.As(err, &se) || se.Code != want {
-			t.Errorf("%s: got %v, want code %d", path, err, want)
+			t.Errorf("%s: Start = %v, want code %d", path, err, want)
 		}
 	}
 	_, err := run(t, "exit 0", func(c *guard.Config) { c.Deadlines.Kill = time.Now() })
 	var se *guard.StartError
 	if !errors.As(err, &se) || se.Code != 76 {
-		t.Errorf("after the deadline: got %v, want code 76", err)
+		t.Errorf("after the deadline: Start = %v, want code 76", err)
 	}
 	none := guard.Config{Title: "\x00"} // exec rejects a NUL in an argument
 	ahead := new(guard.Ahead)
 	ahead.Prepare(none)
 	if _, err := ahead.Start(none); !errors.Is(err, syscall.EINVAL) {
-		t.Errorf("without a guard: got %v, want EINVAL", err)
+		t.Errorf("without a guard: Start = %v, want EINVAL", err)
 	}
 }
 
@@ -264,7 +264,7 @@ func TestCommandInheritsNothingOfTheGuard(t *testing.T) {
 	b, _ := os.ReadFile(out)
 	line := strings.Split(strings.TrimSpace(string(b)), "\n")
 	if len(line) != 5 {
-		t.Fatalf("got %q", b)
+		t.Fatalf("the command printed %q, want 5 lines", b)
 	}
 	for fd := range strings.FieldsSeq(line[0]) {
 		if !strings.Contains(" "+string(own), " "+fd+" ") {
@@ -294,7 +294,7 @@ func TestGuardDiesAtOnce(t *testing.T) {
 		select {
 		case err := <-failed:
 			if err == nil || !strings.Contains(err.Error(), "exit status 7") {
-				t.Errorf("got %v, want how the guard ended", err)
+				t.Errorf("Start = %v, want an error with the guard's exit status 7", err)
 			}
 		case <-time.After(20 * time.Second):
 			t.Fatal("Start does not return")
@@ -317,10 +317,10 @@ func TestGuardDiesWhileItStarts(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r, err := g.Result(); r.Code != 137 || err == nil || !strings.Contains(err.Error(), "exit status 7") {
-		t.Errorf("got %+v, %v, want those of a command that was killed, and how the guard ended", r, err)
+		t.Errorf("Result = %+v, %v, want code 137 and an error with the guard's exit status 7", r, err)
 	}
 	if b, _ := os.ReadFile(file); string(b) != "started\n" {
-		t.Errorf("it was started again: %q", b)
+		t.Errorf("the command wrote %q, want exactly one start", b)
 	}
 }
 
@@ -370,7 +370,7 @@ func TestSignalReachesTheGroupOnce(t *testing.T) {
 	await(t, out, "ready\ngot\n")
 	g.Signal(syscall.SIGTERM)
 	if r := result(t, g); r.Code != 9 || r.Stopped {
-		t.Errorf("got %+v, want code 9", r)
+		t.Errorf("Result = %+v, want code 9", r)
 	}
 	await(t, out, "ready\ngot\n")
 }
@@ -420,7 +420,7 @@ func TestSignalsToTheGuard(t *testing.T) {
 	time.Sleep(100 * time.Millisecond) // allow time for any unwanted effect
 	g.Signal(syscall.SIGUSR2)
 	if r := result(t, g); r.Code != 4 || r.Stopped {
-		t.Errorf("got %+v, want code 4", r)
+		t.Errorf("Result = %+v, want code 4", r)
 	}
 }
 
@@ -433,7 +433,7 @@ func TestSignalToTheMainProcessOfAUnit(t *testing.T) {
 	}
 	g.Signal(syscall.SIGTERM)
 	if r := result(t, g); r.Signal != syscall.SIGTERM || r.Stopped {
-		t.Errorf("got %+v, want SIGTERM", r)
+		t.Errorf("Result = %+v, want SIGTERM", r)
 	}
 }
 
@@ -462,7 +462,7 @@ func TestSignalToAUnitBeforeTheCommand(t *testing.T) {
 	defer func() { g.Kill(); <-g.Done() }()
 	g.Signal(syscall.SIGTERM)
 	if r := result(t, g); r.Signal != syscall.SIGTERM {
-		t.Errorf("got %+v, want SIGTERM", r)
+		t.Errorf("Result = %+v, want SIGTERM", r)
 	}
 }
 
@@ -499,13 +499,13 @@ func TestDeadline(t *testing.T) {
 	r := result(t, g)
 	late := time.Since(deadline)
 	if !r.Stopped || r.Code != 137 {
-		t.Errorf("got %+v, want stopped by KILL", r)
+		t.Errorf("Result = %+v, want stopped by KILL", r)
 	}
 	if late < -70*time.Millisecond || late > 10*time.Second { // allow for a busy machine
-		t.Errorf("ended %v after the deadline, want some 50 ms before it", late)
+		t.Errorf("the command ended %v after the deadline, want some 50 ms before it", late)
 	}
 	if err := syscall.Kill(-g.Group(), 0); !errors.Is(err, syscall.ESRCH) {
-		t.Errorf("the group lives on: %v", err)
+		t.Errorf("signalling the process group = %v, want ESRCH", err)
 	}
 	b, _ := os.ReadFile(out)
 	lines := strings.Fields(string(b))
@@ -531,7 +531,7 @@ func TestExtendedDeadlineLetsItRun(t *testing.T) {
 	}
 	g.Extend(deadlines(time.Minute, time.Second))
 	if r := result(t, g); r.Code != 4 || r.Stopped {
-		t.Errorf("got %+v, want code 4", r)
+		t.Errorf("Result = %+v, want code 4", r)
 	}
 }
 
@@ -549,10 +549,10 @@ func TestStop(t *testing.T) {
 	kill := time.Now().Add(300 * time.Millisecond)
 	g.Stop(kill)
 	if r := result(t, g); !r.Stopped || r.Code != 137 {
-		t.Errorf("got %+v", r)
+		t.Errorf("Result = %+v, want stopped with code 137", r)
 	}
 	if d := time.Since(kill); d < -20*time.Millisecond || d > 10*time.Second {
-		t.Errorf("killed %v after the moment given", d)
+		t.Errorf("the command was killed %v after the requested time, want -20ms to 10s", d)
 	}
 	await(t, out, "ready\nterm\n")
 }
@@ -589,13 +589,13 @@ func TestClearsUpBehindTheCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := result(t, g); r.Code != 5 || r.Stopped {
-		t.Errorf("got %+v, want code 5", r)
+		t.Errorf("Result = %+v, want code 5", r)
 	}
 	if _, err := os.Stat(dir + "/cleared"); err != nil {
 		t.Errorf("a process of the group had no time to clear up: %v", err)
 	}
 	if left := pidIn(t, dir+"/left"); alive(left) {
-		t.Errorf("process %d of the group lives on", left)
+		t.Errorf("process %d of the group is still running, want it stopped", left)
 	}
 	daemon := pidIn(t, dir+"/daemon")
 	if !alive(daemon) {
@@ -620,7 +620,7 @@ func TestClearsUpOtherGroups(t *testing.T) {
 	}
 	result(t, g)
 	if work := pidIn(t, dir+"/work"); alive(work) {
-		t.Errorf("process %d lives on", work)
+		t.Errorf("process %d is still running, want it stopped", work)
 		_ = syscall.Kill(work, syscall.SIGKILL)
 	}
 	await(t, dir+"/term", "\n")
@@ -700,7 +700,7 @@ func expectGone(t *testing.T, f familyPIDs, by time.Time) {
 			return
 		}
 		if time.Now().After(by) {
-			t.Fatalf("alive too long: %v", left)
+			t.Fatalf("processes %v are still alive after the deadline", left)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
@@ -713,7 +713,7 @@ func TestHolderKilled(t *testing.T) {
 	_ = cmd.Process.Kill()
 	expectGone(t, f, at.Add(8*time.Second))
 	if d := time.Since(at); d < 250*time.Millisecond {
-		t.Errorf("killed after %v, want a grace of 300ms for TERM", d)
+		t.Errorf("the command was killed after %v, want a grace of 300ms for TERM", d)
 	}
 }
 
@@ -735,7 +735,7 @@ func TestHolderStopped(t *testing.T) {
 	_ = cmd.Process.Signal(syscall.SIGSTOP)
 	expectGone(t, f, at.Add(8*time.Second))
 	if d := time.Since(at); d < time.Second {
-		t.Errorf("killed %v after the holder stopped, want at the deadline", d)
+		t.Errorf("the command was killed %v after the holder stopped, want at the deadline", d)
 	}
 	_ = cmd.Process.Signal(syscall.SIGCONT)
 }
@@ -748,7 +748,7 @@ func TestGuardKilled(t *testing.T) {
 	expectGone(t, f, at.Add(10*time.Second))
 	_ = cmd.Wait()
 	if !strings.Contains(out.String(), "the guard of the command died: signal: killed") {
-		t.Errorf("the holder says %q", out)
+		t.Errorf("the holder printed %q, want it to report the killed guard", out)
 	}
 }
 
@@ -770,7 +770,7 @@ func TestGuardKilledBesideADaemon(t *testing.T) {
 	g, own := start("sleep 60")
 	_ = syscall.Kill(parentOf(t, g.PID()), syscall.SIGKILL)
 	if _, err := g.Result(); err == nil || alive(own) || !alive(old) {
-		t.Errorf("got %v; own daemon is alive: %v, that of an earlier command: %v", err, alive(own), alive(old))
+		t.Errorf("Result error = %v, own daemon alive = %v, earlier daemon alive = %v, want an error, false and true", err, alive(own), alive(old))
 	}
 }
 
@@ -831,6 +831,6 @@ func parentOf(t *testing.T, pid int) int {
 			return n
 		}
 	}
-	t.Fatal("no parent")
+	t.Fatal("the process's parent was not found")
 	return 0
 }

@@ -38,7 +38,7 @@ func TestPause(t *testing.T) {
 		"KILL is not allowed": {supervisor{commandExited: true, cleaningUp: true, killDenied: true, termAt: far, deadline: far, killAt: past}, 250 * time.Millisecond},
 	} {
 		if got := c.s.sleepDuration(); got != c.want {
-			t.Errorf("%s: got %v, want %v", name, got, c.want)
+			t.Errorf("%s: sleepDuration = %v, want %v", name, got, c.want)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func TestPassHeld(t *testing.T) {
 		s := supervisor{job: job{unusedPID, unusedPID}, holderIsUnitMain: true, unitSignalAt: map[syscall.Signal]int64{c.sig: own}, delayed: map[syscall.Signal]int64{c.sig: at}}
 		for ; len(s.delayed) > 0; time.Sleep(time.Millisecond) {
 			if clock() > at+int64(10*time.Second) {
-				t.Fatalf("%s: it is still held", name)
+				t.Fatalf("%s: the signal is still delayed after 10s", name)
 			}
 			s.sendDelayed()
 		}
@@ -82,7 +82,7 @@ func TestOnlyCaughtSignalsAreHeld(t *testing.T) {
 	s := supervisor{job: job{unusedPID, unusedPID}, holderIsUnitMain: true, delayed: map[syscall.Signal]int64{}}
 	s.sendOrDelay(syscall.SIGCONT)
 	if len(s.delayed) > 0 {
-		t.Errorf("got %v held, want none", s.delayed)
+		t.Errorf("delayed signals = %v, want none", s.delayed)
 	}
 }
 
@@ -135,7 +135,7 @@ func TestReports(t *testing.T) {
 			got = append(got, err.Error())
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("%s: got %q, want %q", kind, got, want)
+			t.Errorf("%s: reports = %q, want %q", kind, got, want)
 		}
 	}
 }

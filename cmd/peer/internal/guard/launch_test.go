@@ -64,7 +64,7 @@ func TestIgnoredSignalsStayIgnored(t *testing.T) {
 	}
 	const want = 1<<(syscall.SIGHUP-1) | 1<<(syscall.SIGTSTP-1)
 	if got, _ := strconv.ParseUint(strings.Fields(string(out))[1], 16, 64); got&want != want {
-		t.Errorf("got %q, want the bits %x", out, want)
+		t.Errorf("ignored signals = %q, want the bits %x", out, want)
 	}
 }
 
@@ -72,7 +72,7 @@ func TestNameInTheProcessList(t *testing.T) {
 	t.Parallel()
 	out, err := holderAfter(t, "exec", "cat /proc/$PPID/comm").Output()
 	if !strings.HasPrefix(string(out), guard.Name+"\n") {
-		t.Errorf("got %q, %v, want %s", out, err, guard.Name)
+		t.Errorf("process name = %q, %v, want %s", out, err, guard.Name)
 	}
 }
 
@@ -81,6 +81,6 @@ func TestStdinOfTheHolder(t *testing.T) {
 	cmd := holderAfter(t, "exec", "cat")
 	cmd.Stdin = strings.NewReader("input\n")
 	if out, err := cmd.Output(); !strings.HasPrefix(string(out), "input\n") {
-		t.Errorf("got %q, %v, want the holder's input", out, err)
+		t.Errorf("output = %q, %v, want the holder's input", out, err)
 	}
 }

@@ -59,7 +59,7 @@ func TestManyGuards(t *testing.T) {
 	for _, g := range others {
 		g.Stop(time.Now().Add(time.Minute))
 		if r := result(t, g); r.Signal != syscall.SIGTERM || !r.Stopped {
-			t.Errorf("another command ended with %+v", r)
+			t.Errorf("another command ended with %+v, want it stopped by SIGTERM", r)
 		}
 	}
 }

@@ -114,6 +114,6 @@ func TestKilledLeftoverIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := result(t, g); r != (guard.Result{Code: 5, Killed: true}) {
-		t.Errorf("got %+v, want code 5 and a KILL", r)
+		t.Errorf("Result = %+v, want code 5 and a KILL", r)
 	}
 }

@@ -50,7 +50,7 @@ func TestNoDeadlines(t *testing.T) {
 		t.Fatal(err)
 	}
 	if r := result(t, g); r != (guard.Result{Code: 4}) {
-		t.Errorf("got %+v, want code 4", r)
+		t.Errorf("Result = %+v, want code 4", r)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestOrphanEndsFirst(t *testing.T) {
 	t.Parallel()
 	g, _ := startWithoutTimeouts(t, `orphan=$(sh -c 'sleep 0.01; exit 9' & echo $!); while test -e /proc/$orphan; do sleep 0.01; done; exit 4`, false)
 	if r := result(t, g); r != (guard.Result{Code: 4}) {
-		t.Errorf("got %+v, want code 4", r)
+		t.Errorf("Result = %+v, want code 4", r)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestGuardStopped(t *testing.T) {
 		suspend(t, pid)
 		end(g)
 		if r := result(t, g); r.Code != 137 {
-			t.Errorf("%s: got %+v, want it killed", name, r)
+			t.Errorf("%s: Result = %+v, want it killed", name, r)
 		}
 		expectGone(t, f, time.Now().Add(10*time.Second))
 	}
@@ -99,7 +99,7 @@ func TestOrderComesBeforeTheKill(t *testing.T) {
 			testenv.Eventually(t, "the group is dead", func() bool { return !alive(f.command) && !alive(f.child) })
 			_ = syscall.Kill(pid, syscall.SIGCONT)
 			if r := result(t, g); r.Code != 137 || !r.Stopped {
-				t.Errorf("got %+v, want it stopped and killed", r)
+				t.Errorf("Result = %+v, want it stopped and killed", r)
 			}
 			expectGone(t, f, time.Now().Add(10*time.Second))
 		})
@@ -128,7 +128,7 @@ func TestSuspendedWithoutATerminal(t *testing.T) {
 	t.Parallel()
 	const script = `{ until grep -q 'State:.T' /proc/$$/status; do sleep 0.01; done; sleep 0.05; kill -CONT $$; } & kill -TTIN $$; exit 4`
 	if out, err := holderAfter(t, "exec setsid", script).Output(); !strings.HasPrefix(string(out), "ended code=4 ") {
-		t.Errorf("got %q, %v, want code 4", out, err)
+		t.Errorf("output = %q, %v, want code 4", out, err)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestStopOutlastsTheCommand(t *testing.T) {
 	daemon := pidIn(t, dir+"/daemon")
 	g.Stop(time.Now().Add(200 * time.Millisecond))
 	if r := result(t, g); !r.Stopped || r.Defied || alive(daemon) {
-		t.Errorf("got %+v, daemon alive: %v, want it killed", r, alive(daemon))
+		t.Errorf("Result = %+v, daemon alive: %v, want it killed", r, alive(daemon))
 	}
 }
 
@@ -147,7 +147,7 @@ func TestAllStopsDaemons(t *testing.T) {
 	t.Parallel()
 	g, dir := startWithoutTimeouts(t, `setsid sh -c 'echo $$ >$D/daemon; exec sleep 60' & until test -s $D/daemon; do sleep 0.01; done`, true)
 	if r := result(t, g); r != (guard.Result{}) || alive(pidIn(t, dir+"/daemon")) {
-		t.Errorf("got %+v, want code 0 and a dead daemon", r)
+		t.Errorf("Result = %+v, want code 0 and a dead daemon", r)
 	}
 }
 
@@ -161,7 +161,7 @@ func TestDeadlineOfALeftover(t *testing.T) {
 		reaped(t, g.PID())
 		g.Extend(deadlines(0, 0))
 		if r := result(t, g); r.Code != 5 || !r.Stopped || alive(left) {
-			t.Errorf("%q: got %+v, alive: %v, want code 5 and a stop", prefix, r, alive(left))
+			t.Errorf("%q: Result = %+v, alive: %v, want code 5 and a stop", prefix, r, alive(left))
 		}
 	}
 }
@@ -171,7 +171,7 @@ func TestExitedComesBeforeTheEndOfALeftover(t *testing.T) {
 	g, dir := startWithoutTimeouts(t, leftover, false)
 	mustReturn(t, "the wait for Exited", func() { <-g.Exited() })
 	if !alive(pidIn(t, dir+"/left")) {
-		t.Error("the leftover is dead")
+		t.Error("Exited fired after the leftover process died, want it before")
 	}
 }
 
@@ -182,7 +182,7 @@ func TestGuardKilledAfterTheCommand(t *testing.T) {
 	await(t, dir+"/term", "\n") // the guard reports the end before it sends TERM
 	_ = syscall.Kill(guardOf(t), syscall.SIGKILL)
 	if r, err := g.Result(); r.Code != 5 || err == nil || alive(pidIn(t, dir+"/left")) {
-		t.Errorf("got %+v, %v, want code 5, an error and a dead leftover", r, err)
+		t.Errorf("Result = %+v, %v, want code 5, an error and a dead leftover", r, err)
 	}
 }
 

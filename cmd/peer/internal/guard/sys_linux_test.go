@@ -46,7 +46,7 @@ func TestZombies(t *testing.T) {
 		t.Error("a process with threads counts as dead")
 	}
 	if slices.ContainsFunc(processesOutsideJob(job{pgid: syscall.Getpgrp()}), isChild) {
-		t.Error("it counts as outside its own group")
+		t.Error("the child counts as outside its own process group")
 	}
 	_ = cmd.Process.Kill()
 	_ = unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil)

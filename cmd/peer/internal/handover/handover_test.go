@@ -126,7 +126,7 @@ func TestRunWaitsForTheSuccessor(t *testing.T) {
 				got = err.Error()
 			}
 			if !strings.Contains(got, c.want) || errors.Is(err, ErrTimeout) != (c.holders == "") {
-				t.Errorf("%+v: got %q", c, got)
+				t.Errorf("%+v: Run = %q, want %q", c, got, c.want)
 			}
 			if !election.released {
 				t.Errorf("%+v: the request was not withdrawn", c)

@@ -146,7 +146,7 @@ func TestAcquireThroughTheAgent(t *testing.T) {
 				held, err := locks.Acquire(t.Context(), Request{Name: "demo", Wait: 10 * time.Second}, &told)
 				_, noAgent := errors.AsType[*NoAgentError](err)
 				if noAgent == tt.granted || time.Since(began) != tt.took || told.String() != tt.told {
-					t.Errorf("got %v after %v, and was told %q", err, time.Since(began), told.String())
+					t.Errorf("acquiring returned %v after %v and printed %q, want granted = %v after %v and %q", err, time.Since(began), told.String(), tt.granted, tt.took, tt.told)
 				}
 				if tt.granted {
 					_ = locks.Release(held)
@@ -190,7 +190,7 @@ func TestLossThroughTheAgent(t *testing.T) {
 				}
 				<-held.Lost()
 				if err := locks.Release(held); !errors.Is(err, lockclient.ErrLost) || time.Since(began) != tt.after {
-					t.Errorf("got %v after %v, want a loss after %v", err, time.Since(began), tt.after)
+					t.Errorf("Release = %v after %v, want a loss after %v", err, time.Since(began), tt.after)
 				}
 			})
 		})

@@ -45,12 +45,12 @@ func TestLogWriterNeverWaits(t *testing.T) {
 		start := time.Now()
 		w.Close()
 		if took := time.Since(start); took != logCloseTimeout {
-			t.Errorf("close took %v with a reader that stalls", took)
+			t.Errorf("close took %v with a reader that stalls, want %v", took, logCloseTimeout)
 		}
 		close(r.free)
 		synctest.Wait()
 		if got := r.got.String(); !strings.HasPrefix(got, "line 0\nline 1\n") || strings.Count(got, "\n") != maxLogLines+1 {
-			t.Errorf("%d lines came through, the first %.40q", strings.Count(got, "\n"), got)
+			t.Errorf("%d lines came through, the first %.40q, want %d lines from line 0", strings.Count(got, "\n"), got, maxLogLines+1)
 		}
 	})
 }
@@ -64,14 +64,14 @@ func TestLogWriterIsBoundedInBytes(t *testing.T) {
 			w.Write(big) //nolint:errcheck // it never fails
 		}
 		if n := w.dropped.Load(); n != 2 {
-			t.Errorf("dropped %d of 6 quarters, want 2", n)
+			t.Errorf("dropped %d of 6 lines that each fill a quarter of the buffer, want 2", n)
 		}
 		close(r.free)
 		synctest.Wait()
 		w.Write([]byte("there is room again")) //nolint:errcheck // it never fails
 		w.Close()
 		if !strings.HasSuffix(r.got.String(), "there is room again") {
-			t.Error("what was read makes no room")
+			t.Error("a line written after the buffer drained was dropped")
 		}
 	})
 }

@@ -11,7 +11,7 @@ func TestShort(t *testing.T) {
 		5*time.Minute + 12*time.Second: "5m12s", 3*time.Hour + 59*time.Second: "3h0m", 76 * time.Hour: "3d4h", -time.Minute: "-1m0s",
 	} {
 		if got := FormatDuration(d); got != want {
-			t.Errorf("%v: got %s, want %s", d, got, want)
+			t.Errorf("FormatDuration(%v) = %s, want %s", d, got, want)
 		}
 	}
 }
@@ -21,13 +21,13 @@ func TestClean(t *testing.T) {
 		"a\x1b[31mb\x07": "a[31mb", "a\u202eb": "ab", "a\xffb": "ab", "a\tb": "a\tb", "ü": "ü", "\u009b1m": "1m",
 	} {
 		if got := Sanitize(in); got != want {
-			t.Errorf("%q: got %q, want %q", in, got, want)
+			t.Errorf("Sanitize(%q) = %q, want %q", in, got, want)
 		}
 	}
 	if got := Cell(" a\n\tb "); got != "a b" {
-		t.Errorf("got %q", got)
+		t.Errorf("Cell of text with whitespace = %q, want \"a b\"", got)
 	}
 	if got := Cell("\x07"); got != "-" {
-		t.Errorf("got %q", got)
+		t.Errorf("Cell of a control character = %q, want \"-\"", got)
 	}
 }

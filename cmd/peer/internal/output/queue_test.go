@@ -41,7 +41,7 @@ func TestQueue(t *testing.T) {
 		q.Flush()
 		fmt.Fprintln(q, "at once")
 		if got := w.text.String(); got != want.String()+"at once\n" {
-			t.Errorf("got %q, want %q and the last line", got, &want)
+			t.Errorf("output = %q, want %q and the last line", got, &want)
 		}
 	})
 }

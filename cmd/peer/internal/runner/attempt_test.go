@@ -224,7 +224,7 @@ func TestRun(t *testing.T) {
 				tt.play(s, stop)
 				s.check(t, <-ended, tt.steps, tt.code, tt.report)
 				if stopsDaemons := s.config.All; stopsDaemons != (tt.role != roleJob) {
-					t.Errorf("daemons are stopped: %v", stopsDaemons)
+					t.Errorf("Config.All (stop daemons) = %v, want it false only for a job", stopsDaemons)
 				}
 			})
 		})
@@ -257,7 +257,7 @@ func TestFailedStartFreesTheLock(t *testing.T) {
 		err := s.attempt.Run(t.Context(), stageHold{s: s}, Control{})
 		s.check(t, err, "release", exit.NotFound, "job exited 127 COMMAND could not be started")
 		if !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("got %v, want the cause", err)
+			t.Errorf("error = %v, want it to wrap os.ErrNotExist", err)
 		}
 	})
 }

@@ -87,7 +87,7 @@ func TestConnectWait(t *testing.T) {
 					code, _ = exit.CodeOf(err)
 				}
 				if took := time.Since(began); code != tt.code || took < tt.from || took > tt.to || len(notes) != tt.notes {
-					t.Errorf("got exit %d (%v) after %v, with %d notes", code, err, took, len(notes))
+					t.Errorf("got exit %d (%v) after %v, with %d notes, want exit %d after %v to %v, with %d notes", code, err, took, len(notes), tt.code, tt.from, tt.to, tt.notes)
 				}
 			})
 		})
@@ -137,7 +137,7 @@ func TestConnectWaitCoversTheFinalReport(t *testing.T) {
 				}
 				err := NewAttempt(&Spec{ConnectWait: time.Minute}, locks).awaitEnd(t.Context(), stageHold{}, nil, run, signals)
 				if took := time.Since(locks.began); err != nil || written != tt.written || took < tt.wait || took > tt.wait+time.Second {
-					t.Errorf("got %v after %v; written: %v", err, took, written)
+					t.Errorf("error = %v after %v, report written = %v, want nil after about %v and %v", err, took, written, tt.wait, tt.written)
 				}
 			})
 		})

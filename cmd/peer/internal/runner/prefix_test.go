@@ -44,7 +44,7 @@ func TestCopyLines(t *testing.T) {
 			c.want[i] = "n/1: " + line + "\n"
 		}
 		if !slices.Equal(got.calls, c.want) {
-			t.Errorf("%s: got %.20q, want %.20q", name, got.calls, c.want)
+			t.Errorf("%s: writes = %.20q, want %.20q", name, got.calls, c.want)
 		}
 	}
 }

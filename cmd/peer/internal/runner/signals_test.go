@@ -32,7 +32,7 @@ func TestAsked(t *testing.T) {
 		var s Signals
 		s.record(c.sig, time.Now().Add(-c.ago))
 		if got := s.ExitSignal(c.end); got != c.want {
-			t.Errorf("%s: got %d, want %d", name, got, c.want)
+			t.Errorf("%s: ExitSignal = %d, want %d", name, got, c.want)
 		}
 	}
 }

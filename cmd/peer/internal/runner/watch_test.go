@@ -22,7 +22,7 @@ func TestFeed(t *testing.T) {
 		if read {
 			var got bytes.Buffer
 			if _, err := got.ReadFrom(in.r); err != nil || !bytes.Equal(got.Bytes(), body) {
-				t.Errorf("read %d bytes, %v", got.Len(), err)
+				t.Errorf("read %d bytes, %v, want the input of %d bytes", got.Len(), err, len(body))
 			}
 		}
 		in.close()
@@ -52,7 +52,7 @@ func TestWatchIgnoresMeasurements(t *testing.T) {
 			}
 		}
 		if runs := len(s.changed) == 2; runs != strings.HasSuffix(change, ", runs") {
-			t.Errorf("%s: COMMAND runs again: %v", change, runs)
+			t.Errorf("%s: COMMAND runs again = %v, want %v", change, runs, !runs)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func TestWatchReportsGaps(t *testing.T) {
 		{"restart", reset("b", 0), "the agent restarted"},
 	} {
 		if got := gaps.observe(step.event); got != step.want {
-			t.Errorf("%s: got %q, want %q", step.name, got, step.want)
+			t.Errorf("%s: observe = %q, want %q", step.name, got, step.want)
 		}
 	}
 }

@@ -76,22 +76,22 @@ func TestDescriptorsArePassedOnAndClosed(t *testing.T) {
 	})
 	_ = r.SetReadDeadline(time.Now().Add(time.Minute))
 	if got, err := io.ReadAll(r); string(got) != "x" || err != nil {
-		t.Errorf("got %q, %v", got, err)
+		t.Errorf("read from the forwarded pipe = %q, %v, want x and then EOF", got, err)
 	}
 }
 
 func TestOtherUsersAreHeardOnlyInTheUnit(t *testing.T) {
 	other := uint32(os.Geteuid() + 1)
 	if !isTrustedSender(&unix.Ucred{Uid: other, Pid: int32(os.Getpid())}) {
-		t.Error("a COMMAND that has changed its user is not heard")
+		t.Error("isTrustedSender = false for another user's process in the unit, want true")
 	}
 	if isTrustedSender(&unix.Ucred{Uid: other, Pid: math.MaxInt32}) {
-		t.Error("a process that is not in the unit is heard")
+		t.Error("isTrustedSender = true for a process outside the unit, want false")
 	}
 }
 
 func TestWatchdogOfAnotherProcessIsLeftAlone(t *testing.T) {
 	if u, err := Start(environ.List{"NOTIFY_SOCKET=@none", "WATCHDOG_PID=0"}, Config{}); u != nil || err != nil {
-		t.Errorf("got %v, %v", u, err)
+		t.Errorf("Start = %v, %v, want nil, nil", u, err)
 	}
 }

@@ -122,7 +122,7 @@ func TestShards(t *testing.T) {
 	ten := s.run("mail/10")
 	two := s.run("mail/2")
 	if got := s.handleMessage("READY=1\nSTATUS=mine\nRELOADING=1\nSTOPPING=1"); got != "" {
-		t.Errorf("passed on %q", got)
+		t.Errorf("handleMessage forwarded %q, want nothing", got)
 	}
 	s.expect(time.Minute, "READY=1|STATUS=runs 2 of 12 shards of mail: 2 10|WATCHDOG=1")
 	s.end(ten, s.now)
@@ -142,6 +142,6 @@ func TestStatusIsOneShortLine(t *testing.T) {
 	s := newStateDriver(t, Config{})
 	s.setWaiting("b\nMAINPID=1", strings.Repeat("é", 5000))
 	if got := s.status(); strings.Contains(got, "\n") || len(got) > maxStatus {
-		t.Errorf("got %q", got)
+		t.Errorf("status() = %q, want one line of at most maxStatus bytes", got)
 	}
 }

@@ -26,17 +26,17 @@ func TestPathsInTheSandbox(t *testing.T) {
 	e.Config.DataDir = "/var/lib/peer"
 	e.Config.HTTP.Socket = agent.SocketAuto
 	if got := packaged(t, "").pathProblems(e); got != nil {
-		t.Errorf("the package's own paths: %q", got)
+		t.Errorf("pathProblems for the package's own paths = %q, want none", got)
 	}
 	e.Files = []string{"/run/user/4242/key"}
 	e.Config.DataDir = "/nosuch/peer"
 	e.Config.HTTP.Socket = "/tmp/peer.sock"
 	want := []string{sandbox.ProtectHomeHint("/run/user/4242/key"), sandbox.ProtectSystemHint("/nosuch/peer"), sandbox.PrivateTmpHint("/tmp")}
 	if got := packaged(t, "").pathProblems(e); !slices.Equal(got, want) {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("pathProblems = %q, want %q", got, want)
 	}
 	if got := packaged(t, "ProtectHome=read-only\nPrivateTmp=no\nReadWritePaths=-/nosuch /tmp\n").pathProblems(e); got != nil {
-		t.Errorf("with the fixes: %q", got)
+		t.Errorf("pathProblems with the suggested fixes = %q, want none", got)
 	}
 }
 
@@ -46,7 +46,7 @@ func TestLowPortNeedsBothLines(t *testing.T) {
 	c.DNS.Addr = "127.0.0.1:53"
 	for dropIn, want := range map[string]int{"": 1, ambient: 1, bounding: 1, ambient + bounding: 0} {
 		if got := packaged(t, dropIn).portProblems(c, 1024); len(got) != want {
-			t.Errorf("%q: got %q", dropIn, got)
+			t.Errorf("%q: portProblems = %q, want %d problems", dropIn, got, want)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestFilesOfAnotherUser(t *testing.T) {
 		}
 		got := strings.Join(tt.who.unreadableFiles([]string{key}), "")
 		if !strings.HasSuffix(got, tt.want) || (got == "") != (tt.want == "") {
-			t.Errorf("%+v: got %q", tt, got)
+			t.Errorf("%+v: unreadableFiles = %q, want the suffix %q", tt, got, tt.want)
 		}
 	}
 }
