@@ -60,7 +60,7 @@
 //	a failover that loses a grant           P      TestSentinelFailoverGrantsAHigherFence in lockclient/servertest
 //	100 failovers under elect and watch     p      TestElectAndWatchSurviveRedisFailovers in lockclient/servertest
 //	holder stopped for three times its ttl  V P    TestHolderIsStoppedAndGoesOn; TestSuspendedHolderLosesLockAndIsFencedOff in lockclient/servertest
-//	peer lock killed, COMMAND traps TERM    P      TestLockDeadBeforeTheNext in cmd/peer/commandtest
+//	peer lock killed, COMMAND traps TERM    P      TestCommandIsDeadBeforeTheNextHolderStarts in cmd/peer/commandtest
 //	disk full, read-only, snapshot corrupt  V L P  TestDiskFails, TestSpoiledSnapshot, TestRealDiskFails
 //	a blocked log output                    P      TestLogThatTakesNothing
 //	clock off or stepped by an hour         V      TestOneHostsClockIsWrong

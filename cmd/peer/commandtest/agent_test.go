@@ -35,7 +35,7 @@ func (s slowStopper) Stop(context.Context) error { <-s; return nil }
 
 // The first signal starts a graceful stop, and a second one exits at once. A signal that a wrapper
 // sends twice counts as one.
-func TestSecondSignal(t *testing.T) {
+func TestSecondSignalExitsImmediately(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		out := &output.Printer{Stderr: io.Discard}
 		sigs := make(chan os.Signal, 2)
@@ -59,7 +59,7 @@ func TestSecondSignal(t *testing.T) {
 }
 
 // The agent notifies systemd when it is ready, reloads and stops.
-func TestNotifiesSystemd(t *testing.T) {
+func TestAgentNotifiesSystemd(t *testing.T) {
 	testenv.NeedsUnix(t, "signals")
 	t.Parallel()
 	dir := testenv.ShortDir(t)
@@ -100,7 +100,7 @@ func TestNotifiesSystemd(t *testing.T) {
 	}
 }
 
-func TestCallMe(t *testing.T) {
+func TestShellCommandNamesTheExecutable(t *testing.T) {
 	peer, err := exec.LookPath("peer")
 	if err != nil {
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func TestCallMe(t *testing.T) {
 
 // With 250 unreachable seeds, `peer status` truncates its lists to fit a terminal, unless -o wide
 // is passed.
-func TestLongListsAreCut(t *testing.T) {
+func TestStatusTruncatesLongLists(t *testing.T) {
 	var s api.Status
 	var names []string
 	for i := range 250 {

@@ -44,7 +44,7 @@ func putCert(t testing.TB, dir string) (cert, key string) {
 
 // HEALTHCHECK and ExecReload run with the agent's environment, so `peer health` must work with the
 // agent's TLS variables set.
-func TestHealthInTheEnvironmentOfAnAgentWithTLS(t *testing.T) {
+func TestHealthWorksWithTheAgentsTLSVariables(t *testing.T) {
 	cert, key := putCert(t, t.TempDir())
 	a := startAgent(t, "a", func(c *agent.Config) {
 		c.HTTP.TLS.CertFile = cert
@@ -66,7 +66,7 @@ func TestHealthInTheEnvironmentOfAnAgentWithTLS(t *testing.T) {
 	}
 }
 
-func TestReloadOfATokenInTheEnvironment(t *testing.T) {
+func TestReloadWorksWithATokenFileVariable(t *testing.T) {
 	dir := t.TempDir()
 	token := putFile(t, dir, "token", "old-old-old-old-old-old-old-old-old\n")
 	a := startAgent(t, "a", func(c *agent.Config) {
@@ -81,7 +81,7 @@ func TestReloadOfATokenInTheEnvironment(t *testing.T) {
 }
 
 // If HOST is unset, `peer drain --addr "$HOST"` is a usage error and does not drain the local host.
-func TestEmptyAddr(t *testing.T) {
+func TestEmptyAddrIsAUsageError(t *testing.T) {
 	a := startAgent(t, "a", nil)
 	code, out, _ := runInProcess(t, []string{"PEER_HTTP_SOCKET=" + a.Socket()}, "drain", "--addr", "")
 	if code != exit.Usage {
@@ -89,14 +89,14 @@ func TestEmptyAddr(t *testing.T) {
 	}
 }
 
-func TestOneTagTwice(t *testing.T) {
+func TestRepeatedTagKeyIsAUsageError(t *testing.T) {
 	if code, _, said := runInProcess(t, nil, "event", "--addr", freeAddr(), "--tag", "role=web", "--tag", "role=db", "x"); code != exit.Usage {
 		t.Errorf("exit status %d, want 64: %s", code, said)
 	}
 }
 
 // Settings that are piped to stdin still apply when a command loads its configuration twice.
-func TestWatchLockWithSettingsFromAPipe(t *testing.T) {
+func TestWatchLockReadsSettingsFromAPipe(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	a := startAgent(t, "a", nil) // this agent has no Redis configured
@@ -109,7 +109,7 @@ func TestWatchLockWithSettingsFromAPipe(t *testing.T) {
 	}
 }
 
-func TestDoctorWithATokenFromAPipe(t *testing.T) {
+func TestDoctorReadsATokenFromAPipe(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	p := peerLock(t, nil)
@@ -121,7 +121,7 @@ func TestDoctorWithATokenFromAPipe(t *testing.T) {
 }
 
 // Every output format of a command has the same rows.
-func TestRTTTemplate(t *testing.T) {
+func TestRTTTemplateListsOnlyOtherMembers(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	startAgent(t, "b", func(c *agent.Config) { c.Join = []string{a.GossipAddr()} })
@@ -134,7 +134,7 @@ func TestRTTTemplate(t *testing.T) {
 	}
 }
 
-func TestHealthName(t *testing.T) {
+func TestHealthDoesNotPrintLiveWithoutAnAgent(t *testing.T) {
 	if _, out, _ := runInProcess(t, nil, "health", "--addr", freeAddr(), "-o", "name"); strings.TrimSpace(out) == "live" {
 		t.Errorf("peer health printed %q without an agent, want another state", out)
 	}

@@ -26,7 +26,7 @@ import (
 // The debug bundle contains every file in its manifest. It contains no configured secret, even if
 // the secret was also sent in an event. If no agent is running, the bundle still contains the
 // host's files.
-func TestDebug(t *testing.T) {
+func TestDebugBundleIsCompleteAndHasNoSecrets(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	dir := testenv.ShortDir(t)
@@ -121,7 +121,7 @@ services: [{name: web, port: 1, check: {http: "http://127.0.0.1:1/healthz?api_ke
 }
 
 // The bundle contains the goroutine dump even if the agent's status request hangs.
-func TestDebugOfAStuckAgent(t *testing.T) {
+func TestDebugDumpsGoroutinesOfAStuckAgent(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	var asked atomic.Bool

@@ -105,7 +105,7 @@ func (h *healthEndpoint) failoverFlags(more ...string) []string {
 	return append(more, "--check="+h.url, "--failover-after=4s", "--check-interval=1s")
 }
 
-func TestFailoverOfALeader(t *testing.T) {
+func TestUnhealthyLeaderFailsOver(t *testing.T) {
 	for name, flags := range map[string][]string{"plain": nil, "with a service": {"--service=db", "--port=9000"}} {
 		t.Run(name, func(t *testing.T) {
 			e := newElectionCluster(t, "a", "b")
@@ -125,7 +125,7 @@ func TestFailoverOfALeader(t *testing.T) {
 	}
 }
 
-func TestFailoverWithoutAnotherHost(t *testing.T) {
+func TestFailoverWithoutAnotherHostRestartsLocally(t *testing.T) {
 	for name, shards := range map[string]int{"a leader": 0, "a shard": 2} {
 		t.Run(name, func(t *testing.T) {
 			e := newElectionCluster(t, "a")
@@ -147,7 +147,7 @@ func TestFailoverWithoutAnotherHost(t *testing.T) {
 	}
 }
 
-func TestFailoverOfAShard(t *testing.T) {
+func TestOnlyTheUnhealthyShardFailsOver(t *testing.T) {
 	e := newElectionCluster(t, "a", "b")
 	health := e.startHealthEndpoint(4)
 	e.startCandidate("a", health.failoverFlags("--shards=4")...)

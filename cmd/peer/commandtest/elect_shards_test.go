@@ -234,7 +234,7 @@ func TestElectUsage(t *testing.T) {
 
 // A shard owner's agent is replaced by an agent with a different name, as happens in a new pod. The
 // workers keep running and are announced under the new name.
-func TestAgentReturnsUnderAnotherName(t *testing.T) {
+func TestShardWorkersSurviveAnAgentRename(t *testing.T) {
 	for via, flags := range map[string]func(e *electionCluster) []string{
 		"agent": func(*electionCluster) []string { return nil },
 		"redis": func(e *electionCluster) []string { return []string{"--redis=redis://" + e.redis.Addr()} },
@@ -264,7 +264,7 @@ func TestAgentReturnsUnderAnotherName(t *testing.T) {
 	}
 }
 
-func TestHealthOfACandidate(t *testing.T) {
+func TestHealthReportsTheLocalCandidate(t *testing.T) {
 	e := newElectionCluster(t, "a", "b", "c")
 	awaitProbe := func(host, election string, want int, says string) {
 		t.Helper()

@@ -216,7 +216,7 @@ func TestStopUsage(t *testing.T) {
 }
 
 // Even when writes to stderr block, the leader runs COMMAND and exits after losing the lock.
-func TestElectWithBlockedStderr(t *testing.T) {
+func TestElectIsNotStalledByBlockedStderr(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -243,7 +243,7 @@ func TestElectWithBlockedStderr(t *testing.T) {
 	}
 }
 
-func TestElectOutlivesAMissingCommand(t *testing.T) {
+func TestElectRetriesAMissingCommand(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)

@@ -126,7 +126,7 @@ func TestElectStopsDaemons(t *testing.T) {
 	}
 }
 
-func TestElectStandsAgainAfterAFailure(t *testing.T) {
+func TestElectCampaignsAgainAfterAFailure(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -144,7 +144,7 @@ func TestElectStandsAgainAfterAFailure(t *testing.T) {
 }
 
 // While a failed candidate backs off, another one is elected.
-func TestElectLeavesOthersTheirTurn(t *testing.T) {
+func TestElectLetsAnotherLeadDuringBackoff(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -169,7 +169,7 @@ func TestElectLeavesOthersTheirTurn(t *testing.T) {
 	}
 }
 
-func TestElectOutlivesRedis(t *testing.T) {
+func TestElectSurvivesARedisOutage(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -208,7 +208,7 @@ func TestElectOutlivesRedis(t *testing.T) {
 
 // With --restart, peer retries when Redis rejects the password. During a password rotation, a
 // host's configuration may briefly disagree with Redis.
-func TestElectOutlivesPassword(t *testing.T) {
+func TestElectRetriesARejectedPassword(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t, "--requirepass", "new")
@@ -238,7 +238,7 @@ func TestElectOutlivesPassword(t *testing.T) {
 
 // A leader that is cut off from Redis loses the leadership, and another candidate is elected. By then
 // the first COMMAND and all its descendants are dead, although they ignore TERM.
-func TestElectElsewhereWhenLost(t *testing.T) {
+func TestElectKillsCutOffLeaderBeforeTheNextStarts(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -338,7 +338,7 @@ func (w *tcpProxy) cut() {
 	}
 }
 
-func TestElectHeedsSignals(t *testing.T) {
+func TestElectExitsOnASignal(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -446,7 +446,7 @@ func TestElectLeadsAloneAfterARefusal(t *testing.T) {
 
 // Supervisors such as systemd give up after a few failures. If the agent or Redis is unavailable at
 // startup, `peer elect` and `peer watch` therefore wait instead of exiting.
-func TestWaitsForItsRedisAndAgent(t *testing.T) {
+func TestElectAndWatchWaitForRedisAndAgent(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	r.Cut()

@@ -71,7 +71,7 @@ func TestEventWait(t *testing.T) {
 
 // Two event handlers share a lock, so the second starts its guard while it waits. The output of
 // both must reach `peer event --wait`.
-func TestEventWaitUnderALock(t *testing.T) {
+func TestEventWaitShowsOutputOfLockingHandlers(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	url := "redis://" + testredis.StartAny(t).Addr()

@@ -72,7 +72,7 @@ func TestExampleHTTPLockDeadline(t *testing.T) {
 
 // With two slots, two of four hosts restart at a time. The next one starts when either has
 // recovered.
-func TestExampleRollingRestartOfTwo(t *testing.T) {
+func TestExampleRollingRestartRunsTwoAtATime(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	requireTool(t, "curl")

@@ -252,7 +252,7 @@ func TestExampleHAProxy(t *testing.T) {
 }
 
 // After a service's last instance is deregistered, HAProxy stops sending it traffic.
-func TestExampleHAProxyLastInstance(t *testing.T) {
+func TestExampleHAProxyDropsTheLastInstance(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	haproxy := requireTool(t, "haproxy")
@@ -324,7 +324,7 @@ func TestExampleHAProxyReloads(t *testing.T) {
 
 // With anywhere from 5 to 500 instances, HAProxy discovers all of them and its server list stays
 // stable.
-func TestExampleHAProxyAtSize(t *testing.T) {
+func TestExampleHAProxyFindsManyInstances(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	haproxy := requireTool(t, "haproxy")
@@ -568,7 +568,7 @@ func TestExamplePrometheus(t *testing.T) {
 	}
 }
 
-func TestExamplePrometheusAsFromConsul(t *testing.T) {
+func TestExamplePrometheusWithConsulDiscovery(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	binary, err := os.ReadFile(requireTool(t, "prometheus"))
@@ -636,7 +636,7 @@ func TestExampleDashboard(t *testing.T) {
 }
 
 // The script retries a failed restart, so that the instance does not stay drained.
-func TestRollingRestartAfterAFailedRestart(t *testing.T) {
+func TestRollingRestartRetriesAFailedRestart(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	requireTool(t, "curl")
@@ -660,7 +660,7 @@ func TestRollingRestartAfterAFailedRestart(t *testing.T) {
 
 // The script restarts a local instance that is already out of rotation. It restarts nothing if
 // another instance is, or might be, out of rotation.
-func TestRollingRestartAsksFirst(t *testing.T) {
+func TestRollingRestartChecksOtherInstancesFirst(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	requireTool(t, "curl")

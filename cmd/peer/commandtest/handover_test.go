@@ -102,7 +102,7 @@ func TestHandoverThroughTheAgent(t *testing.T) {
 	e.assertHandover(e.handover("c", "work"), "a", leader)
 }
 
-func TestHandoverNeedsOneLeaderThatListens(t *testing.T) {
+func TestHandoverRefusesUnsupportedHolders(t *testing.T) {
 	for holder, want := range map[string]string{
 		"slots":  "has slots",
 		"shards": "has shards",
@@ -149,7 +149,7 @@ func TestHandoverWithdrawsItsRequest(t *testing.T) {
 	}
 }
 
-func TestPriority(t *testing.T) {
+func TestPriorityPreemptsTheLeaderAfterADelay(t *testing.T) {
 	e := newElectionCluster(t, "b")
 	a := e.plainCandidate("a", "--priority=1").start()
 	low := e.awaitRunningOn(0, "a", term{})

@@ -20,7 +20,7 @@ import (
 
 // With redis.history set to false, runs are not recorded. peer prints no warning either, because
 // cron would email it.
-func TestHistoryTurnedOff(t *testing.T) {
+func TestDisabledHistoryRecordsAndPrintsNothing(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	for name, setting := range map[string]string{"on": "true", "off": "false"} {
@@ -41,7 +41,7 @@ func TestHistoryTurnedOff(t *testing.T) {
 
 // A v0.3.0 agent has no history endpoint. A job that locks through such an agent must still
 // succeed, without warnings.
-func TestLockWithAnAgentWithoutHistory(t *testing.T) {
+func TestLockSucceedsIfTheAgentHasNoHistory(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })

@@ -71,7 +71,7 @@ func requireInterpreters(t testing.TB) {
 
 // Shell, Python and Node clients queue for the same lock as `peer lock`. They acquire it in the
 // order in which they requested it.
-func TestOneLockInFourLanguages(t *testing.T) {
+func TestClientsInFourLanguagesShareOneQueue(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	requireInterpreters(t)
@@ -203,7 +203,7 @@ func TestTakenByForceOverHTTP(t *testing.T) {
 
 // The command line, the HTTP API and the Go client share one namespace of locks: each can see and
 // release a lock that another has taken.
-func TestLockNamesInEveryFace(t *testing.T) {
+func TestCLIHTTPAndGoShareLockNames(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)

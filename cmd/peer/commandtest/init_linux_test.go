@@ -15,7 +15,7 @@ import (
 
 // When it runs as PID 1 in a container, each command reaps orphans, exits on SIGTERM, and reports
 // its usual exit status.
-func TestAsProcessOne(t *testing.T) {
+func TestPID1ReapsOrphansAndExitsOnTERM(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	if err := exec.Command("unshare", "--pid", "--fork", "--mount-proc", "true").Run(); err != nil {

@@ -143,7 +143,7 @@ func TestLockWithoutThePassword(t *testing.T) {
 
 // All processes on a host lock in the Redis server that the agent uses, even if the configuration
 // file was changed to a different server after the agent started.
-func TestLockWhereTheAgentDoes(t *testing.T) {
+func TestLockUsesTheSameRedisAsTheAgent(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	ofFile := testredis.StartAny(t)
@@ -249,7 +249,7 @@ var agentShutdowns = map[string]func(a *agent.Agent){
 }
 
 // When the agent is stopped or killed, COMMAND exits before the next holder gets the lock.
-func TestLockOutlivesNoAgent(t *testing.T) {
+func TestAgentExitStopsCommandBeforeTheNextHolder(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)
@@ -275,7 +275,7 @@ func TestLockOutlivesNoAgent(t *testing.T) {
 }
 
 // A waiter survives an agent restart: it rejoins the queue and later acquires the lock.
-func TestWaitOutlivesTheAgent(t *testing.T) {
+func TestWaiterSurvivesAnAgentRestart(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)
@@ -307,7 +307,7 @@ func TestWaitOutlivesTheAgent(t *testing.T) {
 }
 
 // If the agent's first response says that it is stopping, peer retries unless --wait is 0.
-func TestWaitForStoppingAgent(t *testing.T) {
+func TestLockRetriesWhileTheAgentIsStopping(t *testing.T) {
 	t.Parallel()
 	to := &url.URL{Scheme: "http", Host: startHTTPLockAgent(t, testredis.Start(t))}
 	forward := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(to) }, FlushInterval: -1}
@@ -335,7 +335,7 @@ func TestWaitForStoppingAgent(t *testing.T) {
 }
 
 // If peer and its guard are both killed, the lock stays held until COMMAND's surviving child exits.
-func TestLockKeptByAnOrphan(t *testing.T) {
+func TestLockStaysHeldWhileAnOrphanRuns(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)
@@ -365,7 +365,7 @@ func TestLockKeptByAnOrphan(t *testing.T) {
 
 // Three hosts start the same job one after another, as if their clocks differed. With --at-least
 // only the first runs COMMAND, and peer exits without waiting for the lock to expire.
-func TestLockAtLeast(t *testing.T) {
+func TestLockAtLeastRunsTheJobOnce(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
 	addr := startLockAgent(t, r)
@@ -389,7 +389,7 @@ func TestLockAtLeast(t *testing.T) {
 
 // Despite --at-least, the lock is released immediately if COMMAND never ran: either it could not be
 // started, or peer was killed before it learned of the grant.
-func TestLockAtLeastUnused(t *testing.T) {
+func TestLockAtLeastReleasesIfCommandNeverRan(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t)
 	addr := startLockAgent(t, r)
@@ -433,7 +433,7 @@ func TestLockAtLeastUnused(t *testing.T) {
 }
 
 // A COMMAND does not get Redis's password, but can still take locks.
-func TestLockInACommandWithoutThePassword(t *testing.T) {
+func TestNestedLockWorksWithoutThePassword(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t, "--requirepass", "hush")
 	url := "redis://:hush@" + r.Addr()
@@ -449,7 +449,7 @@ func TestLockInACommandWithoutThePassword(t *testing.T) {
 }
 
 // A nested `peer lock` uses the same Redis server as the outer command.
-func TestLockInALock(t *testing.T) {
+func TestNestedLockUsesTheSameRedis(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, testredis.Start(t), "outer", "--", "peer", "lock", "inner", "--", "echo", "in")
 	if got := p.run(); got != 0 || p.out.String() != "in\n" {

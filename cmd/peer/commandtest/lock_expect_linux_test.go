@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-func TestLockExpect(t *testing.T) {
+func TestLockExpectReportsAnOverdueJob(t *testing.T) {
 	f := newFleet(t)
 	f.release("true", "a")
 	for name, expect := range map[string]string{"late": "1s", "daily": "@daily", "manual": "never"} {

@@ -111,7 +111,7 @@ func TestCommandRunsAsUnderFlock(t *testing.T) {
 
 // A COMMAND that has made its own session or process group gets each signal, and is stopped when
 // the lock is lost.
-func TestCommandInItsOwnGroup(t *testing.T) {
+func TestCommandInItsOwnGroupGetsSignals(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)

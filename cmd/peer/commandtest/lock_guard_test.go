@@ -76,7 +76,7 @@ func TestDaemonDoesNotKeepTheLockOfAKilledJob(t *testing.T) {
 }
 
 // A suspended peer keeps its lock until the lease expires, even if its COMMAND has exited.
-func TestLockStoppedIsNotDead(t *testing.T) {
+func TestSuspendedPeerKeepsItsLock(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -156,7 +156,7 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 
 // The next waiter starts its guard in advance. That guard ends with the waiter, and is replaced if it
 // dies before the lock is granted.
-func TestLockGuardAhead(t *testing.T) {
+func TestWaiterStartsItsGuardInAdvance(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -201,7 +201,7 @@ func TestLockGuardAhead(t *testing.T) {
 
 // A guard that was suspended with SIGSTOP is resumed at the next renewal, and COMMAND exits
 // normally.
-func TestLockGuardStopped(t *testing.T) {
+func TestLockResumesASuspendedGuard(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	p := peerLock(t, testredis.Start(t), "--ttl", "4s", "--grace", "100ms", "demo", "--", "sh", "-c", "sleep 5; echo done").start()
@@ -215,7 +215,7 @@ func TestLockGuardStopped(t *testing.T) {
 
 // If peer is killed before it learns that it was granted the lock, the lock is still released
 // promptly.
-func TestLockKilledInTheGrant(t *testing.T) {
+func TestLockIsFreedIfPeerDiesDuringTheGrant(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -242,7 +242,7 @@ func TestLockKilledInTheGrant(t *testing.T) {
 
 // peer cannot kill a COMMAND that runs as another user. It reports this immediately and only once,
 // and does not claim to have stopped COMMAND.
-func TestLockDefied(t *testing.T) {
+func TestLockReportsAnUnkillableCommand(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	setpriv, err := exec.LookPath("setpriv")
@@ -268,7 +268,7 @@ func TestLockDefied(t *testing.T) {
 // peer is killed while Redis is stalled. The guard keeps trying to release the lock for as long as
 // the lock may still be held, but does not keep COMMAND's output open. TERM makes the guard give
 // up.
-func TestGuardReleasesWithoutRedis(t *testing.T) {
+func TestGuardRetriesReleaseWhileRedisStalls(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)

@@ -20,7 +20,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// TestKills measures what a kill -9 costs. A holder runs a COMMAND with descendants, another peer
+// TestKilledJobIsDeadBeforeTheNextStarts measures what a kill -9 costs. A holder runs a COMMAND with descendants, another peer
 // waits, and some of the holder's processes are killed. The next COMMAND must start soon after the
 // last process of the first one has died, and never before.
 //
@@ -79,7 +79,7 @@ var killMoments = []struct {
 	{name: "release", wait: func(r testenv.Rand) time.Duration { return r.Duration(15 * time.Millisecond) }, ends: true},
 }
 
-func TestKills(t *testing.T) {
+func TestKilledJobIsDeadBeforeTheNextStarts(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	rounds, _ := strconv.Atoi(os.Getenv(killsVar))
@@ -130,7 +130,7 @@ func TestKills(t *testing.T) {
 	}
 }
 
-// killRound is one round of TestKills.
+// killRound is one round of TestKilledJobIsDeadBeforeTheNextStarts.
 type killRound struct {
 	t      *testing.T
 	r      *testredis.Server

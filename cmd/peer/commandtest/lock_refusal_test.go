@@ -63,7 +63,7 @@ func tellRedis(t *testing.T, r *testredis.Server, command string) {
 
 // When Redis rejects writes, the holder and the waiter both print the reason, even without a
 // terminal.
-func TestLockNamesTheRefusal(t *testing.T) {
+func TestLockPrintsWhyRedisRejectsWrites(t *testing.T) {
 	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		c := lockClient(t, r)
 		holder := lock("--ttl", "3s", "demo", "--", "sh", "-c", "echo in; exec sleep 60").start()
@@ -83,7 +83,7 @@ func TestLockNamesTheRefusal(t *testing.T) {
 }
 
 // peer retries after a temporary Redis error even if --wait is short, but not if it is 0.
-func TestLockShortWaitAsksAgain(t *testing.T) {
+func TestLockRetriesWithinAShortWait(t *testing.T) {
 	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		needReplicas(t, r, 1)
 		for wait, want := range map[string]bool{"0": false, "1s": true} {
@@ -108,7 +108,7 @@ func TestLockAtLeastIsStoredFirst(t *testing.T) {
 }
 
 // `peer locks` shows the locks that `peer lock` takes with the same environment.
-func TestLocksOfAnotherPrefix(t *testing.T) {
+func TestLocksUsesTheConfiguredPrefix(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)
@@ -141,7 +141,7 @@ func TestLocksOfAnotherPrefix(t *testing.T) {
 	}
 }
 
-func TestBothWaysGiveTheSameResult(t *testing.T) {
+func TestDirectAndAgentLocksGiveTheSameResult(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		command string

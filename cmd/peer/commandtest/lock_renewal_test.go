@@ -14,7 +14,7 @@ import (
 )
 
 // A waiter exits on a signal, even if Redis is stalled, cut off or dead.
-func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
+func TestWaiterExitsOnSignalDuringRedisFaults(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for _, c := range []struct {
@@ -43,7 +43,7 @@ func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
 				t.Errorf("exit status %d, want 143: %s", got, &p.errOut)
 			}
 			// The exit must not wait for a Redis call, which can take 5 s.
-			// TestSignalWithSilentRedis in package runner checks the exact timing.
+			// TestSignalEndsTheWaitEvenIfRedisHangs in package runner checks the exact timing.
 			checkPromptness(t, "the exit", time.Since(start), 4*time.Second)
 		})
 	}
@@ -51,7 +51,7 @@ func TestLockSignalWhileWaitingForASickRedis(t *testing.T) {
 
 // A lock that was handed over to a waiter is renewed like any other, beyond its short first lease and
 // beyond a full TTL.
-func TestLockHandedOverLasts(t *testing.T) {
+func TestHandedOverLockIsRenewed(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)

@@ -224,7 +224,7 @@ func TestHoldsOfTheLastReleaseAreResumed(t *testing.T) {
 
 // If COMMAND exits while the agent is down, peer waits for the agent to return so that it can
 // release the lock. peer exits with COMMAND's status whether or not the agent returns.
-func TestCommandEndsWhileTheAgentIsAway(t *testing.T) {
+func TestReleaseWaitsForTheAgentToReturn(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := startRestartedAgent(t)
@@ -250,7 +250,7 @@ func TestCommandEndsWhileTheAgentIsAway(t *testing.T) {
 
 // If the agent exits and never returns, COMMAND gets its full grace period, not the quarter of a
 // second that it gets after a known loss.
-func TestWholeGraceIfNoAgentReturns(t *testing.T) {
+func TestCommandGetsFullGraceIfAgentStaysDown(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
@@ -329,7 +329,7 @@ func TestLeaseIsResumedByItsUserOnly(t *testing.T) {
 
 // If a proxy between peer and the agent dies, the agent keeps running and releases the lock, so
 // peer must stop COMMAND.
-func TestLockEndsWithAProxy(t *testing.T) {
+func TestLockIsLostIfTheProxyToTheAgentDies(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := startRestartedAgent(t)

@@ -228,7 +228,7 @@ func TestLockCommandSees(t *testing.T) {
 
 // A nested `peer lock` warns if it is waiting for the lock that its enclosing COMMAND holds. A
 // daemon that has outlived that COMMAND waits without a warning.
-func TestLockWithinItself(t *testing.T) {
+func TestNestedLockOfTheSameNameWarns(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -273,7 +273,7 @@ func TestLockPasswordFromPipe(t *testing.T) {
 	}
 }
 
-func TestLockNotObtained(t *testing.T) {
+func TestLockTimeoutDoesNotRunCommand(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -323,7 +323,7 @@ func TestLockNotObtained(t *testing.T) {
 	}
 }
 
-func TestLockRedisOutOfReach(t *testing.T) {
+func TestLockExitStatusForRedisErrors(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, nil, "demo", "--", "true")
 	if got := p.run(); got != 69 || !strings.Contains(p.errOut.String(), "no Redis is configured") {
@@ -357,7 +357,7 @@ func TestLockRedisOutOfReach(t *testing.T) {
 
 // An unresponsive Redis is reported promptly as unavailable. It must not look like a held lock, for
 // which --exit-on-timeout 0 would silently skip the work.
-func TestLockSilentRedisIsNotHeld(t *testing.T) {
+func TestLockReportsHungRedisAsUnavailable(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -382,7 +382,7 @@ func TestLockSilentRedisIsNotHeld(t *testing.T) {
 }
 
 // A wait that is shorter than the round trip to Redis still reports the holder.
-func TestLockShortWaitOverALongWay(t *testing.T) {
+func TestLockShortWaitReportsHolderOnASlowLink(t *testing.T) {
 	// Not parallel: the slow round trips use up half of the two seconds that Redis has to answer.
 	slow.Test(t)
 	r := testredis.StartAny(t)
@@ -422,7 +422,7 @@ func TestLockWaitsForReplicas(t *testing.T) {
 }
 
 // A waiter that receives a terminating signal leaves the queue and never starts COMMAND.
-func TestLockSignalWhileWaiting(t *testing.T) {
+func TestLockLeavesTheQueueOnASignal(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -460,7 +460,7 @@ func TestLockSignalWhileWaiting(t *testing.T) {
 
 // While COMMAND runs, peer forwards each signal to COMMAND's process group exactly once. COMMAND
 // decides whether to exit.
-func TestLockSignalWhileRunning(t *testing.T) {
+func TestLockForwardsEachSignalOnce(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2} {
@@ -497,7 +497,7 @@ func TestLockIgnoredSignalStaysIgnored(t *testing.T) {
 	}
 }
 
-func TestLockContendersInOrder(t *testing.T) {
+func TestLockContendersRunInOrder(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -576,7 +576,7 @@ func startNextHolder(t *testing.T, r *testredis.Server, pids []int) *process {
 
 // Whatever happens to the holder, COMMAND and all its descendants are dead before the next holder
 // starts.
-func TestLockDeadBeforeTheNext(t *testing.T) {
+func TestCommandIsDeadBeforeTheNextHolderStarts(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for _, c := range []struct {
@@ -667,7 +667,7 @@ func TestLockDeadBeforeTheNext(t *testing.T) {
 
 // A waiter is first granted only part of --ttl. peer must extend that to a full lease before
 // COMMAND starts, or half of the lease could pass before the first renewal.
-func TestLockHandedOverIsWhole(t *testing.T) {
+func TestHandedOverLockStartsWithAFullLease(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -689,7 +689,7 @@ func TestLockHandedOverIsWhole(t *testing.T) {
 
 // If the lock cannot be renewed, COMMAND gets TERM one grace period before the deadline, so it can
 // clean up.
-func TestLockLostTermFirst(t *testing.T) {
+func TestLockSendsTERMBeforeTheLeaseExpires(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -736,7 +736,7 @@ func TestLockTakenByForce(t *testing.T) {
 
 // Once the lock is known to be lost, COMMAND gets a quarter of a second instead of its grace
 // period, because the next holder may already be running.
-func TestLockKnownLossIsShort(t *testing.T) {
+func TestKnownLockLossShortensTheGracePeriod(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	dir := t.TempDir()
@@ -758,7 +758,7 @@ func TestLockKnownLossIsShort(t *testing.T) {
 
 // peer exits promptly even if Redis is unresponsive, both after losing the lock and after COMMAND
 // exits on its own.
-func TestLockEndsWithoutRedis(t *testing.T) {
+func TestLockExitsPromptlyIfRedisHangs(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for _, c := range []struct {
@@ -788,7 +788,7 @@ func TestLockEndsWithoutRedis(t *testing.T) {
 }
 
 // peer exits with its usual code even if the reader of its stderr is gone.
-func TestLockStderrClosed(t *testing.T) {
+func TestLockKeepsItsExitStatusIfStderrIsClosed(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -809,7 +809,7 @@ func TestLockStderrClosed(t *testing.T) {
 	}
 }
 
-func TestLockBadNames(t *testing.T) {
+func TestLockRejectsInvalidNames(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	for _, name := range []string{strings.Repeat("x", 513), "a\x01b", "a\nb"} {
@@ -828,7 +828,7 @@ func TestLockBadNames(t *testing.T) {
 
 // When a forwarded signal kills COMMAND, peer terminates itself with the same signal. systemd
 // treats death by SIGTERM as a clean exit, but exit status 143 as a failure.
-func TestEndsByTheSignal(t *testing.T) {
+func TestPeerDiesOfTheSignalThatKilledCommand(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	a := startAgent(t, "a", nil)

@@ -427,7 +427,7 @@ func checkPromptness(t testing.TB, what string, took, limit time.Duration) {
 
 // Every command's help has a summary, a description, examples and exit codes, and every flag has a
 // description.
-func TestManuals(t *testing.T) {
+func TestEveryCommandHasCompleteHelp(t *testing.T) {
 	var check func(v *cmdline.Command)
 	check = func(v *cmdline.Command) {
 		path := v.FullName()

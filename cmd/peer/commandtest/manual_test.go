@@ -23,7 +23,7 @@ import (
 )
 
 // Every page is listed, has a title, and fits a terminal.
-func TestManual(t *testing.T) {
+func TestManualPagesAreListedAndFitATerminal(t *testing.T) {
 	files, err := filepath.Glob("../manual/[a-z]*.md")
 	if err != nil || len(files) != len(manual.Topics) {
 		t.Errorf("got %d pages and %d topics, %v, want one page for each topic", len(files), len(manual.Topics), err)
@@ -112,7 +112,7 @@ func shellWords(line string) (words []string) {
 }
 
 // peer accepts every command line that the documentation shows.
-func TestCommandsInTheDocumentation(t *testing.T) {
+func TestDocumentedCommandLinesAreAccepted(t *testing.T) {
 	slow.WithoutRace(t)
 	t.Parallel()
 	pages := map[string]string{}
@@ -197,7 +197,7 @@ func usageErrorOf(t *testing.T, words []string, complete bool) string {
 
 // The manual lists exactly the metrics that an agent exports, and the alerts use only those
 // metrics.
-func TestMetricsInTheManual(t *testing.T) {
+func TestManualListsTheExportedMetrics(t *testing.T) {
 	r := testredis.StartAny(t)
 	a := startAgent(t, "a", func(c *agent.Config) {
 		c.Redis.URL = "redis://" + r.Addr()
@@ -258,7 +258,7 @@ func TestMetricsInTheManual(t *testing.T) {
 
 // A flag between a command and its subcommand is rejected. It would otherwise be lost, and the change
 // would go to another agent.
-func TestFlagBeforeSubVerb(t *testing.T) {
+func TestFlagBeforeSubcommandIsRejected(t *testing.T) {
 	for _, args := range [][]string{{"tags", "--addr", "127.0.0.1:1", "set", "a=b"}, {"services", "--addr", "127.0.0.1:1", "register", "web", "--port", "1"}} {
 		code, _, said := runInProcess(t, nil, args...)
 		if code != exit.Usage || !strings.Contains(said, "--addr is before "+args[3]) {

@@ -93,7 +93,7 @@ func TestAnswersCannotControlTheTerminal(t *testing.T) {
 	}
 }
 
-func TestJSONKeepsItsValue(t *testing.T) {
+func TestSanitizedJSONDecodesToTheSameValue(t *testing.T) {
 	for _, text := range []string{controlSequences, `\` + controlSequences + `"`, "grün 日本 \ufffd", "\x9b2J"} {
 		body := []byte(`{"` + controlSequences + `":"` + strings.NewReplacer(`\`, `\\`, `"`, `\"`).Replace(text) + "\"}\n")
 		var want map[string]string

@@ -22,7 +22,7 @@ import (
 )
 
 // The unit has a valid command line, and waits long enough for a graceful leave.
-func TestUnit(t *testing.T) {
+func TestAgentSystemdUnitIsValid(t *testing.T) {
 	unit, err := os.ReadFile("../packaging/systemd/peer.service")
 	if err != nil {
 		t.Fatal(err)
@@ -60,7 +60,7 @@ func TestUnit(t *testing.T) {
 }
 
 // The candidate's unit has a valid command line, and keeps running when the agent's unit stops.
-func TestElectUnit(t *testing.T) {
+func TestElectSystemdUnitIsValid(t *testing.T) {
 	const file = "../packaging/systemd/peer-elect@.service"
 	start := findLines(t, file, `ExecStart=/usr/bin/peer (.*)`)[0]
 	values := map[string]string{

@@ -12,7 +12,7 @@ import (
 
 // ReleaseExecutablePages drops the executable's pages from resident memory, and they are loaded
 // again on demand.
-func TestReturnPages(t *testing.T) {
+func TestReleaseExecutablePagesShrinksRSS(t *testing.T) {
 	resident := func() int {
 		t.Helper()
 		b, err := os.ReadFile("/proc/self/status")

@@ -256,7 +256,7 @@ func (f *fleet) requireNoAlarm() {
 
 const redisOutage = 20 * time.Second
 
-func TestRecipeForCron(t *testing.T) {
+func TestRecipeForCronRunsTheJobOnce(t *testing.T) {
 	t.Parallel()
 	for source, r := range map[string]recipe{"manual": manualRecipe(t, "nightly"), "help": helpRecipe(t, "lock", "nightly")} {
 		for _, moment := range []string{"before", "during", "at the end of"} {
@@ -309,7 +309,7 @@ func TestRecipeForWatchOutlastsRedis(t *testing.T) {
 	f.within(time.Minute, time.Now(), "each host has run once", func() bool { return len(f.starts("a")) == 1 && len(f.starts("b")) == 1 })
 }
 
-func TestRecipesWithABadHost(t *testing.T) {
+func TestRecipesBackOffOnAFailingHost(t *testing.T) {
 	t.Parallel()
 	t.Run("the preferred leader", func(t *testing.T) {
 		f := newFleet(t)
@@ -350,7 +350,7 @@ func TestRecipesWithABadHost(t *testing.T) {
 	})
 }
 
-func TestRecipesWithABadRelease(t *testing.T) {
+func TestRecipesRecoverFromABadRelease(t *testing.T) {
 	t.Parallel()
 	dropIn := manualRecipe(t, "scheduler")
 	dropIn.supervised = true
@@ -431,7 +431,7 @@ func (f *fleet) startHangingEndpoint(shards int) string {
 	return h.url
 }
 
-func TestRecipeWithWorkersThatFinish(t *testing.T) {
+func TestRecipeRestartsWorkersThatFinish(t *testing.T) {
 	f := newFleet(t)
 	f.release("sleep 4", fleetHosts...)
 	f.run(shardedUnit(t), fleetHosts...)

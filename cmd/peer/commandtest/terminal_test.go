@@ -157,7 +157,7 @@ const (
 	keySuspend   = "\x1a"
 )
 
-func TestLockTerminalCommandReads(t *testing.T) {
+func TestLockCommandCanReadTheTerminal(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	s := openTerminal(t, peerLock(t, r, "demo", "--", "sh", "-c", `echo ready; read x; echo "got:$x"; stty -a >/dev/null || echo no terminal; exit 4`).Cmd)
@@ -170,7 +170,7 @@ func TestLockTerminalCommandReads(t *testing.T) {
 }
 
 // COMMAND is in the terminal's foreground from its start, so that even an immediate ^Z reaches it.
-func TestLockTerminalFromTheStart(t *testing.T) {
+func TestLockCommandStartsInTheForeground(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
@@ -188,7 +188,7 @@ func TestLockTerminalFromTheStart(t *testing.T) {
 }
 
 // If COMMAND cannot be started, the calling script gets the terminal back.
-func TestLockTerminalIsGivenBack(t *testing.T) {
+func TestLockReturnsTerminalAfterAFailedStart(t *testing.T) {
 	bad := filepath.Join(t.TempDir(), "bad.sh")
 	if err := os.WriteFile(bad, []byte("#!/no/such/interpreter\n"), 0o700); err != nil {
 		t.Fatal(err)
@@ -204,7 +204,7 @@ func TestLockTerminalIsGivenBack(t *testing.T) {
 }
 
 // Each ^C is delivered once and only to COMMAND, which decides whether to exit.
-func TestLockTerminalInterrupt(t *testing.T) {
+func TestLockTerminalInterruptReachesCommandOnce(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	s := openTerminal(t, peerLock(t, r, "demo", "--", "sh", "-c", `n=0; trap 'n=$((n+1)); echo "int $n"' INT; trap 'exit 5' TERM; echo ready; while :; do sleep 0.05; done`).Cmd)
@@ -300,7 +300,7 @@ func TestLockTerminalShowsTheQueue(t *testing.T) {
 }
 
 // A waiter reports that Redis is unreachable, and keeps its place in the queue.
-func TestLockTerminalRedisGone(t *testing.T) {
+func TestLockTerminalShowsARedisOutage(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -344,7 +344,7 @@ func openShell(t *testing.T, r *testredis.Server) *screen {
 	return s
 }
 
-func TestLockTerminalSuspend(t *testing.T) {
+func TestLockTerminalSuspendAndResume(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
 	s.enter("peer lock demo -- sh -c 'echo rea\"\"dy; read x; echo \"got:$x\"; exit 6'\n")
@@ -372,7 +372,7 @@ func TestLockTerminalSuspend(t *testing.T) {
 }
 
 // When COMMAND exits in the background, the foreground program keeps the terminal.
-func TestLockTerminalInTheBackground(t *testing.T) {
+func TestBackgroundLockDoesNotTakeTheTerminal(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
 	s.enter("{ peer lock demo -- true; echo en\"\"ded; } & cat\n")
@@ -388,7 +388,7 @@ func TestLockTerminalInTheBackground(t *testing.T) {
 }
 
 // When bg resumes COMMAND, the shell keeps the terminal.
-func TestLockTerminalContinuedInTheBackground(t *testing.T) {
+func TestLockResumedByBgDoesNotTakeTheTerminal(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
 	s.enter(`peer lock demo -- sh -c 'kill -TSTP $$; read -r l </proc/self/stat; set -- ${l##*\) }; echo "foreground=$(($3 == $6))"'` + "\n")
@@ -399,7 +399,7 @@ func TestLockTerminalContinuedInTheBackground(t *testing.T) {
 }
 
 // ^Z must stop the whole job, because the shell is waiting for the script rather than for peer.
-func TestLockTerminalSuspendScript(t *testing.T) {
+func TestCtrlZSuspendsTheScriptThatRunsLock(t *testing.T) {
 	t.Parallel()
 	script := filepath.Join(t.TempDir(), "deploy")
 	if err := os.WriteFile(script, []byte(`peer lock demo -- sh -c 'echo ready; for i in 1 2; do read x; echo "got:$x"; done; exit 6'; echo "code=$?"`), 0o600); err != nil {
@@ -423,7 +423,7 @@ func TestLockTerminalSuspendScript(t *testing.T) {
 }
 
 // ^Z has no effect where no shell could continue the job, as with `ssh -t HOST SCRIPT`.
-func TestLockTerminalSuspendWithoutShell(t *testing.T) {
+func TestCtrlZHasNoEffectWithoutAShell(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, testredis.StartAny(t))
 	p.Path = "/bin/sh"
@@ -437,7 +437,7 @@ func TestLockTerminalSuspendWithoutShell(t *testing.T) {
 }
 
 // ^Z stops nothing in a job that ignores it, such as a shell that waits for $(peer lock …).
-func TestLockTerminalSuspendIsIgnored(t *testing.T) {
+func TestCtrlZStopsNothingInAJobThatIgnoresIt(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
 	s.enter(`(trap '' TSTP; peer lock demo -- sh -c 'echo rea""dy; read x; echo "got:$x"'; echo "code=$?")` + "\n")
@@ -463,7 +463,7 @@ func TestLockTerminalModesAreRestored(t *testing.T) {
 }
 
 // ^Z also suspends `peer elect --restart` between two runs of COMMAND.
-func TestElectTerminalSuspendBetween(t *testing.T) {
+func TestCtrlZSuspendsElectBetweenRuns(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
 	s.enter("peer elect --restart office -- false\n")
@@ -479,7 +479,7 @@ func TestElectTerminalSuspendBetween(t *testing.T) {
 	s.code()
 }
 
-func TestLockTerminalSuspendedTooLong(t *testing.T) {
+func TestLockSuspendedTooLongStopsCommand(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
@@ -501,7 +501,7 @@ func TestLockTerminalSuspendedTooLong(t *testing.T) {
 
 // In a pipeline, another command may be reading from the terminal. COMMAND therefore gets the
 // terminal only when it tries to use it.
-func TestLockTerminalPipeline(t *testing.T) {
+func TestCommandInAPipelineGetsTerminalOnDemand(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
 	s.enter("peer lock demo -- sh -c 'sleep 0.3; echo out' | { read x; read y </dev/tty; echo \"[$x $y]\"; }\n")
@@ -518,7 +518,7 @@ func TestLockTerminalPipeline(t *testing.T) {
 }
 
 // When the terminal is closed, COMMAND exits and the lock is released.
-func TestLockTerminalClosed(t *testing.T) {
+func TestClosingTheTerminalReleasesTheLock(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	s := openTerminal(t, peerLock(t, r, "demo", "--", "sh", "-c", `echo ready; sleep 60`).Cmd)
@@ -534,7 +534,7 @@ func TestLockTerminalClosed(t *testing.T) {
 
 // A COMMAND that keeps running after its terminal is closed keeps the lock. If peer is then killed,
 // COMMAND and its children are dead before the next holder starts.
-func TestLockTerminalClosedOnStubbornCommand(t *testing.T) {
+func TestCommandThatSurvivesHangupKeepsTheLock(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)

@@ -68,7 +68,7 @@ func TestTopRestoresTheTerminal(t *testing.T) {
 }
 
 // Without a terminal, peer top fails with a usage error.
-func TestTopWithoutTerminal(t *testing.T) {
+func TestTopWithoutTerminalIsAUsageError(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "alpha", nil)
 	out, err := exec.Command("peer", "top", "--addr", a.HTTPAddr()).CombinedOutput()

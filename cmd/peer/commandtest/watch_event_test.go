@@ -98,7 +98,7 @@ func TestWatchEvents(t *testing.T) {
 }
 
 // Events with different names share one queue, and attempts are counted separately for each event.
-func TestWatchGivesEventsUp(t *testing.T) {
+func TestWatchDropsAnEventAfterItsLastAttempt(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	in := newInputLog(t)
@@ -125,7 +125,7 @@ func TestWatchGivesEventsUp(t *testing.T) {
 	}
 }
 
-func TestWatchNamesABlockedQueue(t *testing.T) {
+func TestWatchWarnsOfABlockedEventQueue(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	p := peerWatch(t, a, nil, "--event", "deploy", "--", "false").start()
@@ -144,7 +144,7 @@ func sendEvent(t testing.TB, a *agent.Agent, name, payload string) {
 
 // A restarted agent receives the last minute's events again. The watch skips those that it has
 // already handled, and those sent before it started.
-func TestWatchEventsOfARestartedAgent(t *testing.T) {
+func TestWatchRepeatsNoEventAfterAgentRestart(t *testing.T) {
 	t.Parallel()
 	b := startAgent(t, "b", nil)
 	addr := freeAddr()
@@ -187,7 +187,7 @@ func TestWatchEventsOfARestartedAgent(t *testing.T) {
 }
 
 // If the first event arrives while Redis is unreachable, COMMAND runs once Redis is back.
-func TestWatchEventsOutliveRedis(t *testing.T) {
+func TestWatchHandlesEventAfterARedisOutage(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -207,7 +207,7 @@ func TestWatchEventsOutliveRedis(t *testing.T) {
 }
 
 // If the agent refuses the request for events, the watch exits instead of waiting forever.
-func TestWatchEventsRefused(t *testing.T) {
+func TestWatchExitsIfTheAgentRefusesEvents(t *testing.T) {
 	t.Parallel()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/v1/status" {
@@ -250,7 +250,7 @@ func TestWatchMembers(t *testing.T) {
 
 // An agent that joins the cluster late receives the last minute's events. The watch skips those
 // sent before it started.
-func TestWatchEventsOfALateJoin(t *testing.T) {
+func TestWatchSkipsOldEventsAfterALateJoin(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := startAgent(t, "a", nil)
@@ -276,7 +276,7 @@ func TestWatchEventsOfALateJoin(t *testing.T) {
 }
 
 // A watch still handles events after the clock is set back, as NTP may do soon after boot.
-func TestWatchEventsAfterTheClockWentBack(t *testing.T) {
+func TestWatchHandlesEventsAfterClockIsSetBack(t *testing.T) {
 	t.Parallel()
 	var back atomic.Int64
 	a := startAgent(t, "a", func(c *agent.Config) {

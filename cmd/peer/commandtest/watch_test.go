@@ -179,7 +179,7 @@ func proxyAgent(t testing.TB, a *agent.Agent, p *process) (knows func(what strin
 
 // Several changes while COMMAND runs cause just one more run, with the latest state. A change that
 // is reverted in the meantime causes none.
-func TestWatchCoalesces(t *testing.T) {
+func TestWatchCoalescesChanges(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	registerWeb(t, a, 8000)
@@ -205,7 +205,7 @@ func TestWatchCoalesces(t *testing.T) {
 }
 
 // A COMMAND that fails is retried with the current instances until it succeeds.
-func TestWatchRunsAgain(t *testing.T) {
+func TestWatchRetriesAFailedCommand(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := startAgent(t, "a", nil)
@@ -248,7 +248,7 @@ func TestWatchOneHostAtATime(t *testing.T) {
 }
 
 // Signals meant for COMMAND do not interrupt the wait for the lock.
-func TestWatchKeepsItsPlace(t *testing.T) {
+func TestWatchStaysQueuedOnSignalsForCommand(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -280,7 +280,7 @@ func TestWatchKeepsItsPlace(t *testing.T) {
 }
 
 // While Redis is unreachable, a running COMMAND is stopped, and runs again when Redis is back.
-func TestWatchOutlivesRedis(t *testing.T) {
+func TestWatchSurvivesARedisOutage(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -315,7 +315,7 @@ func TestWatchOutlivesRedis(t *testing.T) {
 }
 
 // A watch keeps its list of instances while a restarted agent has not yet rejoined the cluster.
-func TestWatchStaysWithWhatItKnows(t *testing.T) {
+func TestWatchKeepsInstancesUntilAgentRejoins(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	b := startAgent(t, "b", nil)
@@ -380,7 +380,7 @@ func TestWatchStaysWithWhatItKnows(t *testing.T) {
 	}
 }
 
-func TestWatchHeedsSignals(t *testing.T) {
+func TestWatchExitsOnASignal(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	d := newLineLog(t)
@@ -450,7 +450,7 @@ func TestWatchOnce(t *testing.T) {
 }
 
 // A watch that locks through its agent waits while another process holds the lock.
-func TestWatchWaitsForALockOfTheAgent(t *testing.T) {
+func TestWatchWaitsForALockThroughTheAgent(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	addr := startLockAgent(t, r)
@@ -484,7 +484,7 @@ func TestWatchWaitsForALockOfTheAgent(t *testing.T) {
 }
 
 // A watch finds the socket of an agent that uses TLS, even if the watch starts first.
-func TestWatchBeforeAnAgentWithTLS(t *testing.T) {
+func TestWatchFindsATLSAgentThatStartsLater(t *testing.T) {
 	t.Parallel()
 	dir := testenv.ShortDir(t)
 	if err := os.Mkdir(dir+"/peer", 0o700); err != nil {
@@ -510,7 +510,7 @@ func TestWatchBeforeAnAgentWithTLS(t *testing.T) {
 
 // When the agent's token changes, the watch exits so that its supervisor can restart it with the
 // new token.
-func TestWatchAfterANewToken(t *testing.T) {
+func TestWatchExitsWhenTheTokenChanges(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	addr := freeAddr()
@@ -540,7 +540,7 @@ func TestWatchAfterANewToken(t *testing.T) {
 
 // When Redis rejects the password, the watch rereads its configuration and picks up the new
 // password.
-func TestWatchOutlivesPassword(t *testing.T) {
+func TestWatchPicksUpANewRedisPassword(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t, "--requirepass", "new")

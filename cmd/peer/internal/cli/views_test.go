@@ -20,10 +20,10 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// TestViewsAgreeWithTheTruth sets up each situation and checks that every view on host p0 reports
+// TestEveryViewReportsTheActualState sets up each situation and checks that every view on host p0 reports
 // it correctly. The election db has a service, while cron exists only in Redis. Initially p0 leads
 // both, and p1 waits.
-func TestViewsAgreeWithTheTruth(t *testing.T) {
+func TestEveryViewReportsTheActualState(t *testing.T) {
 	for name, tt := range map[string]struct {
 		bringAbout func(*site)
 		want       truth

@@ -10,7 +10,7 @@ import (
 
 // A repeated flag either accumulates its values or warns that only the last value counts. The
 // command runs in both cases.
-func TestRepeatedFlags(t *testing.T) {
+func TestRepeatedFlagsAccumulateOrWarn(t *testing.T) {
 	flags := []cmdline.Flag{{Name: "output", Alias: "o"}, {Name: "tag", Kind: cmdline.List}, {Name: "wide", Kind: cmdline.Switch}, {Name: "meta", Kind: cmdline.List, Keyed: true}}
 	show := func(c *cmdline.Call) error {
 		_, err := fmt.Fprint(c.Stdout, c.Flag("output"), c.List("tag"))
@@ -54,7 +54,7 @@ func TestRepeatedFlags(t *testing.T) {
 }
 
 // Flags between NAME and `--` belong to peer, and everything after `--` belongs to the child.
-func TestFlagsAfterName(t *testing.T) {
+func TestFlagsAfterNameBelongToPeer(t *testing.T) {
 	app := cmdline.App{Commands: cmdline.LinkParents(&cmdline.Command{
 		Name:      "run",
 		Flags:     []cmdline.Flag{{Name: "wait"}, {Name: "shared", Kind: cmdline.Switch}},

@@ -21,7 +21,7 @@ import (
 
 // Start uses the prepared guard even if it is suspended, and replaces it if it is dead. A later
 // Close does not affect the running command.
-func TestAheadStart(t *testing.T) {
+func TestStartUsesOrReplacesThePreparedGuard(t *testing.T) {
 	t.Parallel()
 	for sig, same := range map[syscall.Signal]bool{syscall.SIGSTOP: true, syscall.SIGKILL: false} {
 		ahead := new(guard.Ahead)
@@ -48,7 +48,7 @@ func TestAheadStart(t *testing.T) {
 
 // Guards must not leak descriptors, processes or goroutines, because a holder such as `peer elect
 // --restart` keeps starting them for months.
-func TestNothingLeaks(t *testing.T) {
+func TestGuardsLeakNoResources(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // the collector would close forgotten files
 	start := func(change func(*guard.Config)) {
 		if g, err := run(t, "exit 0", change); err == nil {
@@ -121,7 +121,7 @@ func someHold(t *testing.T) (h lockclient.Handle) {
 }
 
 // Close also terminates a guard that has a lock handle. The next Prepare starts a new guard.
-func TestAheadAfterClose(t *testing.T) {
+func TestPrepareAfterCloseStartsANewGuard(t *testing.T) {
 	t.Parallel()
 	ahead := new(guard.Ahead)
 	cfg := config(t, "")
@@ -135,7 +135,7 @@ func TestAheadAfterClose(t *testing.T) {
 
 // A guard with a lock handle outlives its command, because the holder may still die before
 // releasing the lock. Dismiss terminates the guard even if it is suspended.
-func TestDismiss(t *testing.T) {
+func TestDismissTerminatesTheGuard(t *testing.T) {
 	g, err := run(t, "exit 3", func(c *guard.Config) { c.Hold = someHold(t) })
 	if err != nil {
 		t.Fatal(err)
@@ -154,7 +154,7 @@ func TestDismiss(t *testing.T) {
 }
 
 // Dismiss waits for the command, and then ends the guard.
-func TestDismissEarly(t *testing.T) {
+func TestDismissWaitsForTheCommand(t *testing.T) {
 	g, err := run(t, "sleep 0.05", func(c *guard.Config) { c.Hold = someHold(t) })
 	if err != nil {
 		t.Fatal(err)

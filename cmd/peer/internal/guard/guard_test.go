@@ -152,7 +152,7 @@ func result(t *testing.T, g *guard.Guard) guard.Result {
 	return r
 }
 
-func TestEndsAsTheCommandEnds(t *testing.T) {
+func TestResultReportsHowTheCommandExited(t *testing.T) {
 	t.Parallel()
 	for script, want := range map[string]guard.Result{
 		"exit 0":      {},
@@ -171,7 +171,7 @@ func TestEndsAsTheCommandEnds(t *testing.T) {
 	}
 }
 
-func TestStdin(t *testing.T) {
+func TestStdinReachesTheCommand(t *testing.T) {
 	t.Parallel()
 	in, out, err := os.Pipe()
 	if err != nil {
@@ -222,7 +222,7 @@ func TestConn(t *testing.T) {
 	}
 }
 
-func TestCannotStart(t *testing.T) {
+func TestFailedStartReportsAnExitCode(t *testing.T) {
 	dir := t.TempDir()
 	script := filepath.Join(dir, "noexec")
 	if err := os.WriteFile(script, []byte("not a\x00program"), 0o755); err != nil {
@@ -284,7 +284,7 @@ func TestCommandInheritsNothingOfTheGuard(t *testing.T) {
 
 // If the guard dies before the command runs, Start returns an error instead of hanging, even for a
 // very long command line.
-func TestGuardDiesAtOnce(t *testing.T) {
+func TestStartFailsIfTheGuardDiesFirst(t *testing.T) {
 	for _, size := range []int{0, 1 << 20} {
 		failed := make(chan error, 1)
 		go func() {
@@ -304,7 +304,7 @@ func TestGuardDiesAtOnce(t *testing.T) {
 
 // If a guard dies while starting the command, the command may already have run. No other guard may
 // start it again.
-func TestGuardDiesWhileItStarts(t *testing.T) {
+func TestCommandIsNotRerunIfGuardDiesStartingIt(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "starts")
 	cfg := guard.Config{
 		Title: t.Name(), Path: "/bin/true", Args: []string{"true"},
@@ -325,7 +325,7 @@ func TestGuardDiesWhileItStarts(t *testing.T) {
 }
 
 // Repeated calls to Prepare start only one guard, and Close terminates it even if it is suspended.
-func TestAheadIsOne(t *testing.T) {
+func TestRepeatedPrepareStartsOneGuard(t *testing.T) {
 	before := children()
 	ahead := new(guard.Ahead)
 	cfg := guard.Config{Title: t.Name(), Env: os.Environ()}
@@ -377,7 +377,7 @@ func TestSignalReachesTheGroupOnce(t *testing.T) {
 
 // The command's child must get only one TERM, because many programs exit immediately on a second.
 // That holds even if systemd signals the whole unit, or the command exits before its child.
-func TestOneTERM(t *testing.T) {
+func TestChildGetsOnlyOneTERM(t *testing.T) {
 	const script = `sh -c 'trap "echo got >>$DIR/out" TERM; echo ready >>$DIR/out; until grep -q got $DIR/out; do sleep 0.01; done; for i in $(seq 30); do sleep 0.01; done; echo done >>$DIR/out' & wait`
 	for _, unit := range []bool{false, true} {
 		dir := t.TempDir()
@@ -405,7 +405,7 @@ func TestOneTERM(t *testing.T) {
 
 // Signals sent directly to the guard do not terminate or suspend it, and do not reach the command.
 // Outside a systemd unit, they do not suppress the same signal from the holder either.
-func TestSignalsToTheGuard(t *testing.T) {
+func TestSignalsToTheGuardAreIgnored(t *testing.T) {
 	t.Parallel()
 	out := filepath.Join(t.TempDir(), "out")
 	g, err := run(t, "trap 'exit 4' USR2; echo ready >"+out+"; while :; do sleep 0.01; done", nil)
@@ -425,7 +425,7 @@ func TestSignalsToTheGuard(t *testing.T) {
 }
 
 // In a systemd unit, a signal sent only to the holder is forwarded to the command.
-func TestSignalToTheMainProcessOfAUnit(t *testing.T) {
+func TestSignalToTheMainProcessOfAUnitIsForwarded(t *testing.T) {
 	t.Parallel()
 	g, err := run(t, "exec sleep 60", func(c *guard.Config) { c.Env = append(c.Env, fmt.Sprint("SYSTEMD_EXEC_PID=", os.Getpid())) })
 	if err != nil {
@@ -439,7 +439,7 @@ func TestSignalToTheMainProcessOfAUnit(t *testing.T) {
 
 // If the unit receives TERM just before the command starts, the holder's TERM is still forwarded to
 // the command.
-func TestSignalToAUnitBeforeTheCommand(t *testing.T) {
+func TestUnitTERMBeforeCommandStartIsForwarded(t *testing.T) {
 	t.Parallel()
 	ahead := new(guard.Ahead)
 	cfg := guard.Config{
@@ -483,7 +483,7 @@ func inMask(t *testing.T, pid int, name string, sig syscall.Signal) bool {
 
 // The command gets TERM one grace period before the deadline, and KILL at the deadline. No process
 // in its group survives.
-func TestDeadline(t *testing.T) {
+func TestDeadlineSendsTERMThenKILL(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	out := filepath.Join(t.TempDir(), "out")
@@ -519,7 +519,7 @@ func TestDeadline(t *testing.T) {
 	}
 }
 
-func TestExtendedDeadlineLetsItRun(t *testing.T) {
+func TestExtendedDeadlineKeepsTheCommandRunning(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	g, err := run(t, "sleep 4; exit 4", func(c *guard.Config) {
@@ -536,7 +536,7 @@ func TestExtendedDeadlineLetsItRun(t *testing.T) {
 }
 
 // A second Stop sends no second TERM, but may bring KILL forward.
-func TestStop(t *testing.T) {
+func TestSecondStopOnlyBringsKILLForward(t *testing.T) {
 	t.Parallel()
 	out := filepath.Join(t.TempDir(), "out")
 	g, err := run(t, `trap 'echo term >>`+out+`' TERM; echo ready >`+out+`; while :; do sleep 0.02; done`, func(c *guard.Config) { c.Grace = time.Minute })
@@ -558,7 +558,7 @@ func TestStop(t *testing.T) {
 }
 
 // Descendants in other sessions also get TERM, even if they are suspended.
-func TestStopReachesTheStopped(t *testing.T) {
+func TestStopReachesSuspendedDescendants(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	g, err := run(t, `setsid sh -c 'trap "echo >$D/term; exit" TERM; echo $$ >$D/far; while :; do sleep 0.02; done' & trap '' TERM; wait`, func(c *guard.Config) {
@@ -575,7 +575,7 @@ func TestStopReachesTheStopped(t *testing.T) {
 
 // Processes left in the command's group get the grace period and are stopped before the guard
 // exits. A process in its own session counts as a daemon and keeps running.
-func TestClearsUpBehindTheCommand(t *testing.T) {
+func TestGuardStopsLeftoversButSparesDaemons(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	g, err := run(t, `(sleep 60 & echo $! >$D/left)
@@ -606,7 +606,7 @@ func TestClearsUpBehindTheCommand(t *testing.T) {
 
 // timeout(1) and shells with job control move their children to another process group. The guard
 // must stop those children too, or they would keep running alongside the next holder.
-func TestClearsUpOtherGroups(t *testing.T) {
+func TestGuardStopsChildrenInOtherGroups(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	g, err := run(t, `timeout 60 sh -c 'trap "" TERM; echo $$ >$D/work; while :; do sleep 0.02; done' &
@@ -627,7 +627,7 @@ func TestClearsUpOtherGroups(t *testing.T) {
 }
 
 // The guard must find a child even if its parent forks and exits during a scan of /proc.
-func TestClearsUpBehindAFork(t *testing.T) {
+func TestGuardFindsAChildForkedDuringAScan(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	const relay = `trap '' TERM; echo >$D/ready; if [ $1 = 0 ]; then echo >$D/last; else sh -c "$0" "$0" $(($1 - 1)) & fi`
@@ -706,7 +706,7 @@ func expectGone(t *testing.T, f familyPIDs, by time.Time) {
 	}
 }
 
-func TestHolderKilled(t *testing.T) {
+func TestCommandStopsWhenHolderIsKilled(t *testing.T) {
 	t.Parallel()
 	cmd, f, _ := startHolder(t, "1h", "300ms")
 	at := time.Now()
@@ -719,7 +719,7 @@ func TestHolderKilled(t *testing.T) {
 
 // The guard survives a KILL sent to the holder's process group, and stops the command and its
 // descendants.
-func TestHolderGroupKilled(t *testing.T) {
+func TestCommandStopsWhenHolderGroupIsKilled(t *testing.T) {
 	t.Parallel()
 	cmd, f, _ := startHolder(t, "1h", "100ms")
 	at := time.Now()
@@ -727,7 +727,7 @@ func TestHolderGroupKilled(t *testing.T) {
 	expectGone(t, f, at.Add(8*time.Second))
 }
 
-func TestHolderStopped(t *testing.T) {
+func TestCommandOfSuspendedHolderDiesAtDeadline(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	cmd, f, _ := startHolder(t, "4s", "200ms")
@@ -740,7 +740,7 @@ func TestHolderStopped(t *testing.T) {
 	_ = cmd.Process.Signal(syscall.SIGCONT)
 }
 
-func TestGuardKilled(t *testing.T) {
+func TestHolderReportsAKilledGuard(t *testing.T) {
 	t.Parallel()
 	cmd, f, out := startHolder(t, "1m", "100ms")
 	at := time.Now()
@@ -754,7 +754,7 @@ func TestGuardKilled(t *testing.T) {
 
 // If the guard is killed, the holder stops the command's processes, but spares daemons left by
 // earlier commands.
-func TestGuardKilledBesideADaemon(t *testing.T) {
+func TestGuardDeathSparesEarlierDaemons(t *testing.T) {
 	const script = `setsid sh -c 'echo $$ >$DIR/daemon; exec sleep 60' >/dev/null 2>&1 & until test -s $DIR/daemon; do sleep 0.02; done; $REST`
 	start := func(rest string) (*guard.Guard, int) {
 		dir := t.TempDir()

@@ -19,7 +19,7 @@ import (
 const unusedPID = 1 << 30
 
 // The guard wakes up when a signal is due, and polls only for changes that it is not notified of.
-func TestPause(t *testing.T) {
+func TestSleepDuration(t *testing.T) {
 	const past, far = 0, 1 << 62
 	for name, c := range map[string]struct {
 		s    supervisor
@@ -45,7 +45,7 @@ func TestPause(t *testing.T) {
 
 // In a systemd unit, the guard delays a signal from the holder, and drops it if the guard has just
 // received the same signal directly.
-func TestPassHeld(t *testing.T) {
+func TestDelayedSignalIsDroppedIfDuplicate(t *testing.T) {
 	const term, hup = syscall.SIGTERM, syscall.SIGHUP
 	for name, c := range map[string]struct {
 		sig  syscall.Signal
@@ -78,7 +78,7 @@ func TestPassHeld(t *testing.T) {
 
 // A signal that the guard does not catch is never delayed, because the guard cannot tell whether
 // systemd sent it too.
-func TestOnlyCaughtSignalsAreHeld(t *testing.T) {
+func TestOnlyCaughtSignalsAreDelayed(t *testing.T) {
 	s := supervisor{job: job{unusedPID, unusedPID}, holderIsUnitMain: true, delayed: map[syscall.Signal]int64{}}
 	s.sendOrDelay(syscall.SIGCONT)
 	if len(s.delayed) > 0 {
@@ -88,7 +88,7 @@ func TestOnlyCaughtSignalsAreHeld(t *testing.T) {
 
 // When the command exits, its remaining processes get TERM, unless TERM was already sent within the
 // grace period.
-func TestSecondTERM(t *testing.T) {
+func TestSecondTERMIsNotSentWithinTheGracePeriod(t *testing.T) {
 	now := clock()
 	for name, c := range map[string]struct {
 		termed int64
@@ -108,7 +108,7 @@ func TestSecondTERM(t *testing.T) {
 }
 
 // The guard announces a command before it starts it, so that the holder never starts it twice.
-func TestReports(t *testing.T) {
+func TestGuardAnnouncesCommandBeforeStartingIt(t *testing.T) {
 	for kind, want := range map[string][]string{
 		orderRun:     {reportStarting, reportStarted, reportEnded},
 		orderDismiss: {"exit status 1"},

@@ -29,7 +29,7 @@ func holderWithGrace(t *testing.T, prefix, grace, script string) *exec.Cmd {
 	return cmd
 }
 
-func TestStartedByHand(t *testing.T) {
+func TestGuardRefusesToBeStartedManually(t *testing.T) {
 	t.Parallel()
 	// Descriptor 0 is /dev/null, 1 and 2 are pipes, and 99 is not open.
 	for _, pipes := range []string{"", "1", "1,2,x", "1,2,1,2", "0,1", "1,99"} {
@@ -46,7 +46,7 @@ func TestStartedByHand(t *testing.T) {
 
 // The guard's pipes avoid the descriptors that scripts use, as far as the limit allows. The test is
 // not parallel: its holder would inherit the pipes of a guard that another test is just starting.
-func TestPlaceOfThePipes(t *testing.T) {
+func TestGuardPipesAvoidLowDescriptors(t *testing.T) {
 	for limit, want := range map[string]string{"200": "100,101", "50": `1\d,1\d`} {
 		out, err := holderAfter(t, "ulimit -n "+limit+"; exec", `grep -qzP 'GUARD_PIPES=`+want+`$' /proc/$PPID/environ`).CombinedOutput()
 		if !strings.HasPrefix(string(out), "ended code=0 ") {
@@ -68,7 +68,7 @@ func TestIgnoredSignalsStayIgnored(t *testing.T) {
 	}
 }
 
-func TestNameInTheProcessList(t *testing.T) {
+func TestGuardIsNamedInTheProcessList(t *testing.T) {
 	t.Parallel()
 	out, err := holderAfter(t, "exec", "cat /proc/$PPID/comm").Output()
 	if !strings.HasPrefix(string(out), guard.Name+"\n") {
@@ -76,7 +76,7 @@ func TestNameInTheProcessList(t *testing.T) {
 	}
 }
 
-func TestStdinOfTheHolder(t *testing.T) {
+func TestCommandInheritsTheHoldersStdin(t *testing.T) {
 	t.Parallel()
 	cmd := holderAfter(t, "exec", "cat")
 	cmd.Stdin = strings.NewReader("input\n")

@@ -14,7 +14,7 @@ import (
 
 // Guards started concurrently by one process do not inherit each other's descriptors, and killing
 // one guard does not affect the others.
-func TestManyGuards(t *testing.T) {
+func TestConcurrentGuardsAreIndependent(t *testing.T) {
 	first, err := run(t, "exec sleep 60", nil)
 	if err != nil {
 		t.Fatal(err)

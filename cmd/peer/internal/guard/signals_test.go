@@ -43,7 +43,7 @@ func idle(pid int) bool {
 
 // The command gets exactly one TERM, even if the guard or the whole unit got one before the holder
 // acts.
-func TestOneTERMInAStop(t *testing.T) {
+func TestStopDeliversExactlyOneTERM(t *testing.T) {
 	t.Parallel()
 	const script = `trap 'echo got >>$DIR/out' TERM; echo ready >>$DIR/out
 		until grep -q got $DIR/out; do sleep 0.01; done 2>/dev/null; sleep 0.4; sleep 0.01; exit 0`

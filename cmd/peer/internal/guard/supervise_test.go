@@ -43,7 +43,7 @@ func reaped(t *testing.T, pid int) {
 	testenv.Eventually(t, "the process is reaped", func() bool { return syscall.Kill(pid, 0) != nil })
 }
 
-func TestNoDeadlines(t *testing.T) {
+func TestCommandWithoutDeadlinesRunsToCompletion(t *testing.T) {
 	t.Parallel()
 	g, err := run(t, "exit 4", func(c *guard.Config) { c.Deadlines = lockclient.Deadlines{} })
 	if err != nil {
@@ -55,7 +55,7 @@ func TestNoDeadlines(t *testing.T) {
 }
 
 // The guard reaps orphans without mistaking their exit status for the command's.
-func TestOrphanEndsFirst(t *testing.T) {
+func TestOrphanExitIsNotMistakenForTheCommands(t *testing.T) {
 	t.Parallel()
 	g, _ := startWithoutTimeouts(t, `orphan=$(sh -c 'sleep 0.01; exit 9' & echo $!); while test -e /proc/$orphan; do sleep 0.01; done; exit 4`, false)
 	if r := result(t, g); r != (guard.Result{Code: 4}) {
@@ -64,7 +64,7 @@ func TestOrphanEndsFirst(t *testing.T) {
 }
 
 // A suspended guard must not keep a command alive, so Kill and Extend both resume the guard.
-func TestGuardStopped(t *testing.T) {
+func TestKillAndExtendResumeASuspendedGuard(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*guard.Guard){
 		"Kill":   (*guard.Guard).Kill,
@@ -85,7 +85,7 @@ func TestGuardStopped(t *testing.T) {
 
 // A suspended guard resumes to find both a stop order and a dead command. It must kill the daemons
 // too, because they are spared only when the command exits on its own.
-func TestOrderComesBeforeTheKill(t *testing.T) {
+func TestResumedGuardObeysAPendingStopOrder(t *testing.T) {
 	t.Parallel()
 	for round := range 10 {
 		t.Run(strconv.Itoa(round), func(t *testing.T) {
@@ -124,7 +124,7 @@ func TestTERMReachesAStoppedGroup(t *testing.T) {
 }
 
 // Without a terminal, the guard and the holder keep running while the command is suspended.
-func TestSuspendedWithoutATerminal(t *testing.T) {
+func TestSuspendWithoutTerminalStopsOnlyTheCommand(t *testing.T) {
 	t.Parallel()
 	const script = `{ until grep -q 'State:.T' /proc/$$/status; do sleep 0.01; done; sleep 0.05; kill -CONT $$; } & kill -TTIN $$; exit 4`
 	if out, err := holderAfter(t, "exec setsid", script).Output(); !strings.HasPrefix(string(out), "ended code=4 ") {
@@ -133,7 +133,7 @@ func TestSuspendedWithoutATerminal(t *testing.T) {
 }
 
 // Stop also kills daemons, even if the command exits on the first TERM.
-func TestStopOutlastsTheCommand(t *testing.T) {
+func TestStopKillsDaemonsAfterTheCommandExits(t *testing.T) {
 	t.Parallel()
 	g, dir := startWithoutTimeouts(t, `setsid sh -c 'trap "" TERM; echo $$ >$D/daemon; exec sleep 60' & wait`, false)
 	daemon := pidIn(t, dir+"/daemon")
@@ -143,7 +143,7 @@ func TestStopOutlastsTheCommand(t *testing.T) {
 	}
 }
 
-func TestAllStopsDaemons(t *testing.T) {
+func TestConfigAllStopsDaemons(t *testing.T) {
 	t.Parallel()
 	g, dir := startWithoutTimeouts(t, `setsid sh -c 'echo $$ >$D/daemon; exec sleep 60' & until test -s $D/daemon; do sleep 0.01; done`, true)
 	if r := result(t, g); r != (guard.Result{}) || alive(pidIn(t, dir+"/daemon")) {
@@ -153,7 +153,7 @@ func TestAllStopsDaemons(t *testing.T) {
 
 // Processes left behind by the command are killed at the deadline, however long the grace period
 // is.
-func TestDeadlineOfALeftover(t *testing.T) {
+func TestLeftoverIsKilledAtTheDeadline(t *testing.T) {
 	t.Parallel()
 	for prefix, all := range map[string]bool{"": false, "setsid": true} {
 		g, dir := startWithoutTimeouts(t, prefix+leftover, all)
@@ -166,7 +166,7 @@ func TestDeadlineOfALeftover(t *testing.T) {
 	}
 }
 
-func TestExitedComesBeforeTheEndOfALeftover(t *testing.T) {
+func TestExitedDoesNotWaitForLeftovers(t *testing.T) {
 	t.Parallel()
 	g, dir := startWithoutTimeouts(t, leftover, false)
 	mustReturn(t, "the wait for Exited", func() { <-g.Exited() })
@@ -176,7 +176,7 @@ func TestExitedComesBeforeTheEndOfALeftover(t *testing.T) {
 }
 
 // If the guard dies while waiting for a leftover process, the holder kills that process.
-func TestGuardKilledAfterTheCommand(t *testing.T) {
+func TestHolderKillsLeftoverIfTheGuardDies(t *testing.T) {
 	g, dir := startWithoutTimeouts(t, `sh -c 'trap "echo >$D/term" TERM; echo $$ >$D/left; while :; do sleep 0.01; done' 2>/dev/null &
 		until test -s $D/left; do sleep 0.01; done; exit 5`, false)
 	await(t, dir+"/term", "\n") // the guard reports the end before it sends TERM
@@ -187,7 +187,7 @@ func TestGuardKilledAfterTheCommand(t *testing.T) {
 }
 
 // The kernel kills the command if neither the holder nor the guard can.
-func TestHolderAndGuardKilled(t *testing.T) {
+func TestCommandDiesIfHolderAndGuardAreKilled(t *testing.T) {
 	t.Parallel()
 	cmd, f, _ := startHolder(t, "1m", "10s")
 	suspend(t, cmd.Process.Pid)
@@ -199,7 +199,7 @@ func TestHolderAndGuardKilled(t *testing.T) {
 
 // If a leftover process belongs to another user and cannot be killed, the guard warns once and
 // waits for it. The process is either in the command's group (+m) or in its own group (-m).
-func TestLeftoverOfAnotherUser(t *testing.T) {
+func TestGuardWarnsAndWaitsForUnkillableLeftover(t *testing.T) {
 	t.Parallel()
 	if err := exec.Command("setpriv", "--bounding-set", "-kill", "--reuid", "65534", "--clear-groups", "true").Run(); err != nil {
 		t.Skip("needs root and setpriv: ", err)

@@ -25,7 +25,7 @@ func init() { // only init is sure to run on the main thread
 
 // A process whose main thread has exited looks like a zombie. It must count as alive while its
 // other threads are running.
-func TestZombies(t *testing.T) {
+func TestZombieWithRunningThreadsCountsAsAlive(t *testing.T) {
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), headlessVar+"=1")
 	if err := cmd.Start(); err != nil {
@@ -73,7 +73,7 @@ func TestDescendantsSince(t *testing.T) {
 // Processes fork and exit during a scan of /proc. Each listing has entries of the form
 // "PID<PARENT", with "z" after a zombie. A bare PID is a process that exits before its entry is
 // read. The guard is process 1.
-func TestProcessesThatChange(t *testing.T) {
+func TestProcScanHandlesForksAndExits(t *testing.T) {
 	for name, c := range map[string]struct {
 		listings []string
 		want     []int // the guard's children
@@ -114,7 +114,7 @@ func TestProcessesThatChange(t *testing.T) {
 	}
 }
 
-func TestProcessesNeverRest(t *testing.T) {
+func TestProcScanStopsAfterMaxListings(t *testing.T) {
 	listed := 0
 	processesByParent(
 		func() []string { listed++; return []string{strconv.Itoa(min(listed, 2*maxListings))} },

@@ -55,7 +55,7 @@ func inTerminal(t *testing.T, prefix, grace, script string) string {
 // The holder takes the terminal while the command is suspended and after it exits. A resumed
 // command gets the terminal back only if it was in the foreground before. In that case the holder's
 // WINCH is not forwarded, because the terminal sends WINCH itself.
-func TestTerminal(t *testing.T) {
+func TestTerminalMovesBetweenHolderAndCommand(t *testing.T) {
 	t.Parallel()
 	const (
 		functions = `stat() { read -r l </proc/$$/stat; set -- ${l##*\) }; group=$3 holder=$4 foreground=$6; }

@@ -172,7 +172,7 @@ func TestUnansweredReleaseEndsTheConnection(t *testing.T) {
 	})
 }
 
-func TestLossThroughTheAgent(t *testing.T) {
+func TestReleaseThroughTheAgentReportsALoss(t *testing.T) {
 	for name, tt := range map[string]struct {
 		script []string
 		after  time.Duration

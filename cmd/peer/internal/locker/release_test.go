@@ -36,7 +36,7 @@ func (h unresponsiveHold) Release(context.Context) error {
 
 // An unresponsive Redis delays peer's exit by less than a second. peer never waits for the release
 // beyond the end of the lease.
-func TestExitWithSilentRedis(t *testing.T) {
+func TestHungRedisDelaysExitOnlyBriefly(t *testing.T) {
 	for lease, want := range map[time.Duration]time.Duration{
 		time.Minute:            900 * time.Millisecond,
 		100 * time.Millisecond: 400 * time.Millisecond,

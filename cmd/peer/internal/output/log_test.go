@@ -76,7 +76,7 @@ func TestLogWriterIsBoundedInBytes(t *testing.T) {
 	})
 }
 
-func TestLogWriterWithoutAReader(t *testing.T) {
+func TestLogWriterWithoutAReaderDropsLines(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &blockedWriter{free: make(chan struct{}), err: syscall.EPIPE}
 		close(r.free)

@@ -27,7 +27,7 @@ func (l unresponsiveLocker) Acquire(context.Context, locker.Request, locker.Obse
 
 // A signal interrupts the wait for a lock, even if Redis is unresponsive and the waiter cannot
 // leave the queue.
-func TestSignalWithSilentRedis(t *testing.T) {
+func TestSignalEndsTheWaitEvenIfRedisHangs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sigs := make(chan os.Signal, 1)
 		sigs <- syscall.SIGTERM

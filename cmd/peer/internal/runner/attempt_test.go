@@ -263,7 +263,7 @@ func TestFailedStartFreesTheLock(t *testing.T) {
 }
 
 // If the lock is renewed while COMMAND is starting, the guard gets the new deadline promptly.
-func TestRenewalDuringTheStart(t *testing.T) {
+func TestRenewalDuringTheStartReachesTheGuard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStage(roleJob)
 		renew := func() { s.lease.Sent = s.lease.Sent.Add(time.Second) }

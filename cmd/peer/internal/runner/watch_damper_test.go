@@ -154,7 +154,7 @@ func (l restartLoop) runs(hosts, limit int) int {
 	return runs
 }
 
-func TestWatchesThatRestartTheirServiceComeToRest(t *testing.T) {
+func TestWatchesThatRestartTheirServiceDoNotLoop(t *testing.T) {
 	t.Parallel()
 	const s = time.Second
 	for name, loop := range map[string]restartLoop{

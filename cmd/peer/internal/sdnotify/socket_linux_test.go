@@ -80,7 +80,7 @@ func TestDescriptorsArePassedOnAndClosed(t *testing.T) {
 	}
 }
 
-func TestOtherUsersAreHeardOnlyInTheUnit(t *testing.T) {
+func TestOtherUsersAreTrustedOnlyInTheUnit(t *testing.T) {
 	other := uint32(os.Geteuid() + 1)
 	if !isTrustedSender(&unix.Ucred{Uid: other, Pid: int32(os.Getpid())}) {
 		t.Error("isTrustedSender = false for another user's process in the unit, want true")

@@ -131,7 +131,7 @@ func TestShards(t *testing.T) {
 	s.expect(time.Second, "STATUS=runs none of 12 shards of mail|"+pings(2))
 }
 
-func TestWhatFailsIsSentAgain(t *testing.T) {
+func TestFailedNotificationIsResent(t *testing.T) {
 	s := newStateDriver(t, Config{})
 	s.setWaiting("", "no Redis")
 	_ = s.sendDue(s.now, func(string) error { return errors.New("full") })

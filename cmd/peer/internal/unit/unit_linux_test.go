@@ -21,7 +21,7 @@ func packaged(t *testing.T, dropIn string) properties {
 	return parseProperties(string(text) + dropIn)
 }
 
-func TestPathsInTheSandbox(t *testing.T) {
+func TestPathsBlockedByTheSandboxAreReported(t *testing.T) {
 	e := agent.Effective{Files: []string{"/etc/peer/peer.yaml", "/var/lib/peer/gossip.key"}}
 	e.Config.DataDir = "/var/lib/peer"
 	e.Config.HTTP.Socket = agent.SocketAuto
@@ -40,7 +40,7 @@ func TestPathsInTheSandbox(t *testing.T) {
 	}
 }
 
-func TestLowPortNeedsBothLines(t *testing.T) {
+func TestPrivilegedPortNeedsTwoUnitSettings(t *testing.T) {
 	const ambient, bounding = "AmbientCapabilities=cap_net_bind_service\n", "CapabilityBoundingSet=cap_net_bind_service\n"
 	c := agent.DefaultConfig()
 	c.DNS.Addr = "127.0.0.1:53"
@@ -51,7 +51,7 @@ func TestLowPortNeedsBothLines(t *testing.T) {
 	}
 }
 
-func TestFilesOfAnotherUser(t *testing.T) {
+func TestUnreadableFilesAreReported(t *testing.T) {
 	dir, err := os.MkdirTemp("/tmp", "peer") // TMPDIR may be closed to other users
 	if err != nil {
 		t.Fatal(err)
