@@ -21,7 +21,7 @@ const anyAddress = "0.0.0.0:7946"
 // awaitAliveAtAddr waits until every node in by sees n alive at its host's current address.
 func awaitAliveAtAddr(w *World, by []*Node, n *Node, within time.Duration) time.Duration {
 	w.Helper()
-	return w.Eventually(within, "all see it at its address", func() error {
+	return w.Eventually(within, "all members see the agent at its address", func() error {
 		for _, o := range by {
 			all, err := w.Members(o)
 			if err != nil {
@@ -52,11 +52,11 @@ func TestAddressChangesWhileRunning(t *testing.T) {
 		w.Logf("seen by all at its new address after %v", took)
 		w.Whole(all, 10*time.Second)
 		if now := w.Status(moved).Node; now.PID != before.PID || !now.StartedAt.Equal(before.StartedAt) {
-			w.Errorf("it was %+v and is %+v, want the same process", before, now)
+			w.Errorf("the member was %+v and is %+v, want the same process", before, now)
 		}
 		for e, err := range moved.Client().Events(w.Context(), api.EventID{Instance: w.Status(moved).Events.Instance}) {
 			if err != nil || e.Type == api.EventReset || e.Instance != w.Status(moved).Events.Instance {
-				w.Errorf("the first event is %+v, %v, and the status has %+v", e, err, w.Status(moved).Events)
+				w.Errorf("the first event is %+v, %v, and the status has %+v, want no reset and the same instance", e, err, w.Status(moved).Events)
 			}
 			break
 		}
@@ -101,7 +101,7 @@ func TestStartBeforeTheAddress(t *testing.T) {
 		early.Restart(nil)
 		w.Sleep(4 * time.Second)
 		if s := w.Status(early); s.Verdict.OK {
-			w.Errorf("without an address it says %q", s.Verdict.Text)
+			w.Errorf("the verdict is OK (%q), want a problem reported", s.Verdict.Text)
 		}
 		early.GiveAddress()
 		given := time.Now()
@@ -111,7 +111,7 @@ func TestStartBeforeTheAddress(t *testing.T) {
 		w.Logf("whole %v after it had an address", time.Since(given))
 		for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.By != early.Name && s.About(early.Name) }) {
 			if addr, err := netip.ParseAddrPort(s.Event.Member.Addr); err != nil || addr.Addr().IsLoopback() || addr.Addr().IsUnspecified() {
-				w.Errorf("%s was told of it at %q: %v", s.By, s.Event.Member.Addr, s)
+				w.Errorf("%s saw the member at %q, want a routable address: %v", s.By, s.Event.Member.Addr, s)
 			}
 		}
 		w.Unharmed(start, early)
@@ -127,7 +127,7 @@ func TestAdvertisedAddressNobodyReaches(t *testing.T) {
 		start := time.Now()
 		unused := "10.77.250.250:7946"
 		lost := w.Start(Spec{Name: "lost", Join: []string{nodes[0].Addr()}, Bind: anyAddress, Advertise: unused})
-		took := w.Eventually(15*time.Second, "all say that it is unreachable there", func() error {
+		took := w.Eventually(15*time.Second, "all members show the peer as unreachable", func() error {
 			for _, n := range nodes {
 				all, err := w.Members(n)
 				if err != nil {
@@ -143,7 +143,7 @@ func TestAdvertisedAddressNobodyReaches(t *testing.T) {
 		w.Logf("all said that it is unreachable after %v", took)
 		// Nothing can reach the peer, so it finds out only by exchanging tables after 15 s without
 		// an ack.
-		w.Eventually(20*time.Second, "it says so itself", func() error {
+		w.Eventually(20*time.Second, "the peer warns about its own address", func() error {
 			s := w.Status(lost)
 			for _, warning := range s.Warnings {
 				if warning.Code == "address_unreachable" && strings.Contains(warning.Text, unused) {
@@ -161,7 +161,7 @@ func TestAdvertisedAddressNobodyReaches(t *testing.T) {
 		}
 		for by, k := range turns {
 			if k > 2 {
-				w.Errorf("%s saw it change %d times, want it to stay unreachable", by, k)
+				w.Errorf("%s saw the peer change %d times, want it to stay unreachable", by, k)
 			}
 		}
 		w.Unharmed(start, lost)

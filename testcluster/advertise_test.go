@@ -20,13 +20,13 @@ func TestSeedNameOnSecondNetwork(t *testing.T) {
 		start := time.Now()
 		late.Restart(func(s *Spec) { s.Join = []string{"seed.invalid"} })
 		if addr := w.Status(late).Node.Addr; addr != "192.168.1.20:7946" {
-			w.Fatalf("it guesses %s, want the address of the default route", addr)
+			w.Fatalf("the guessed address is %s, want the address of the default route", addr)
 		}
 		w.Resolve("seed.invalid", seed)
 		awaitAliveAtAddr(w, []*Node{seed}, late, 30*time.Second)
 		for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.By == seed.Name && s.About(late.Name) }) {
 			if s.Event.Member.Addr != late.Addr() {
-				w.Errorf("the seed was told %s: %v", s.Event.Member.Addr, s)
+				w.Errorf("the seed saw the address %s, want the one on its own network: %v", s.Event.Member.Addr, s)
 			}
 		}
 	}, namespacesOnly)

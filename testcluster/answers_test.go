@@ -48,7 +48,7 @@ func answersTo(w *World, n *Node, r api.SendRequest, wait time.Duration) (map[st
 		isFirst := was == ""
 		followsFinal := !isFirst && was != api.AnswerWaiting
 		if (a.Status == api.AnswerWaiting) != isFirst || followsFinal {
-			w.Errorf("%s is %s after %q", a.Node, a.Status, was)
+			w.Errorf("the answer of %s is %s after %q, want waiting and then one final status", a.Node, a.Status, was)
 		}
 		got[a.Node] = a
 	}
@@ -68,7 +68,7 @@ func wantAnswers(w *World, got map[string]api.Answer, want map[string]string) {
 		}
 	}
 	if !maps.Equal(short, want) {
-		w.Errorf("got  %q\nwant %q", short, want)
+		w.Errorf("answers:\ngot  %q\nwant %q", short, want)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestAnswersOfHandlers(t *testing.T) {
 			"p0": "0 done", "p1": "3 first second", "p2": "no_handler", "p3": "no_handler", "p4": "no_handler", "p5": "1", "p6": "0 \x00\ufffd",
 		})
 		if took > time.Second+10*time.Millisecond {
-			t.Errorf("took %v, the slowest handler a second", took)
+			t.Errorf("the answers took %v, want the 1s of the slowest handler", took)
 		}
 
 		// The limit falls inside p1's "é", so its output is cut before that character; p2's output fits
@@ -105,7 +105,7 @@ func TestAnswersOfHandlers(t *testing.T) {
 		a := got["p1"]
 		b := got["p2"]
 		if a.Output != long || !a.Truncated || b.Output != long+"x" || b.Truncated {
-			t.Errorf("%d bytes, cut: %v; %d bytes, cut: %v", len(a.Output), a.Truncated, len(b.Output), b.Truncated)
+			t.Errorf("outputs: %d bytes, truncated = %v, and %d bytes, truncated = %v; want only the first truncated", len(a.Output), a.Truncated, len(b.Output), b.Truncated)
 		}
 	})
 }
@@ -124,7 +124,9 @@ func TestAnswersOfMembersThatFail(t *testing.T) {
 		host := w.Intruder()
 		old, err := cluster.Start(cluster.Config{
 			Name: "old", Bind: host.String() + ":7946", Seeds: []string{p[0].Addr()}, Label: "peer", Insecure: true, Network: host, Rand: w.Net().Rand(),
-			OnTold: func(cluster.Instance, []byte) { t.Error("it was sent a message that it does not know") },
+			OnTold: func(cluster.Instance, []byte) {
+				t.Error("the old member received a message type that it does not support")
+			},
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -141,7 +143,7 @@ func TestAnswersOfMembersThatFail(t *testing.T) {
 			"p0": "0", "p1": "unreachable", "p3": "unreachable", "p4": "unreachable", "p5": "timed_out", "p6": "0", "old": "cannot_answer",
 		})
 		if got["old"].ElapsedMS > 0 || got["p1"].ElapsedMS > 0 || got["p3"].ElapsedMS > 20_000 || got["p4"].ElapsedMS > 2000 || took.Round(time.Second) != 30*time.Second {
-			t.Errorf("after %v: %+v", took, got)
+			t.Errorf("answers after %v = %+v, want a wait of 30s, with old and p1 immediate, p4 within 2s and p3 within 20s", took, got)
 		}
 	})
 }
@@ -196,7 +198,7 @@ func TestAnswersAreRefusedOrGivenUp(t *testing.T) {
 			a.Stop()
 		}
 		if _, ok := errors.AsType[*api.UnreachableError](last); !ok {
-			t.Errorf("the sender's agent has stopped: %v", last)
+			t.Errorf("error after the sender's agent stopped = %v, want an UnreachableError", last)
 		}
 	})
 }
@@ -218,11 +220,11 @@ func TestHundredHostsAnswer(t *testing.T) {
 			t.Logf("%s answers of %d hosts after %v", name, len(got), took)
 			for _, n := range p {
 				if a := got[n.Name]; !a.OK() || a.Output != output[name] {
-					t.Errorf("%s: %s with %d bytes", n.Name, a.Status, len(a.Output))
+					t.Errorf("answer of %s: %s with %d bytes, want success and the whole output", n.Name, a.Status, len(a.Output))
 				}
 			}
 			if took > 250*time.Millisecond {
-				t.Errorf("%s answers took %v", name, took)
+				t.Errorf("%s answers took %v, want at most 250ms", name, took)
 			}
 		}
 	})

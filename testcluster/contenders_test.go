@@ -37,7 +37,7 @@ var lockModes = []string{"through an agent", "directly"}
 func (c *contenders) checkBothModes() {
 	for _, way := range lockModes {
 		if _, err := os.Stat(filepath.Join(c.dir, way)); err != nil && c.section.Entries() >= 3*len(c.nodes) {
-			c.w.Errorf("nobody has entered %s", way)
+			c.w.Errorf("no contender of the kind %s entered the critical section", way)
 		}
 	}
 }

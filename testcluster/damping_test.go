@@ -125,7 +125,7 @@ func TestDampedHostIsLastResort(t *testing.T) {
 		checkSelected(w, nodes, "old", "", "")
 		w.Rotation(bystander, nodes[:9])
 		if s := w.Status(bystander); s.Verdict.OK || len(s.Services.Down) > 0 || !strings.Contains(s.Verdict.Text, "p9 suspect: damped") {
-			w.Errorf("the status is %+v, and has %v as down", s.Verdict, s.Services.Down)
+			w.Errorf("the status is %+v, and has %v as down, want a problem that names p9 as damped, and no service down", s.Verdict, s.Services.Down)
 		}
 
 		noError(w, bystander.Client().Drain(w.Context(), "web", ""))
@@ -185,7 +185,7 @@ func TestSuspectHostPicksItsOwnInstance(t *testing.T) {
 		w.Sleep(10 * time.Second)
 		w.CutOneWay([]*Node{host}, nodes[2:])
 		w.Sleep(15 * time.Second)
-		w.Eventually(10*time.Second, "it is suspect in its own view", func() error {
+		w.Eventually(10*time.Second, "the host is suspect in its own view", func() error {
 			if members, _ := w.Members(host); members["own"].State != api.StateSuspect {
 				return fmt.Errorf("it is %s", members["own"].State)
 			}
@@ -193,11 +193,11 @@ func TestSuspectHostPicksItsOwnInstance(t *testing.T) {
 		})
 		for i, ask := range []func(*World, *Node, string, string) []string{instancesByNext, instancesByList, instancesByBalance, instancesByConsul} {
 			if got := ask(w, host, "web", ""); !slices.Equal(got, []string{"own"}) {
-				w.Errorf("way %d to ask finds %v", i, got)
+				w.Errorf("lookup method %d returned %v, want [own]", i, got)
 			}
 		}
 		if got := instancesByNext(w, nodes[0], "web", ""); len(got) > 0 {
-			w.Errorf("another host finds %v", got)
+			w.Errorf("another host finds %v, want no instance", got)
 		}
 	})
 }

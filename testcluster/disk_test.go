@@ -45,7 +45,7 @@ func TestDiskFails(t *testing.T) {
 				late := w.Start(Spec{Name: "late", Join: []string{nodes[0].Addr()}})
 				nodes = append(nodes, late)
 				w.Whole(nodes, 3*time.Second)
-				w.Eventually(2*time.Minute, "it says that it cannot write", func() error {
+				w.Eventually(2*time.Minute, "the agent warns that it cannot write", func() error {
 					if !hasWarning(w, n, fault.Error()) {
 						return errString("no warning")
 					}
@@ -55,7 +55,7 @@ func TestDiskFails(t *testing.T) {
 
 				disk.Fail(nil)
 				nodes = append(nodes, w.Start(Spec{Name: "later", Join: []string{nodes[0].Addr()}}))
-				w.Eventually(2*time.Minute, "the warning goes when the disk is mended", func() error {
+				w.Eventually(2*time.Minute, "the warning clears once the disk is fixed", func() error {
 					if hasWarning(w, n, fault.Error()) {
 						return fmt.Errorf("it says %+v", w.Status(n).Warnings)
 					}
@@ -68,7 +68,7 @@ func TestDiskFails(t *testing.T) {
 				n.Restart(func(s *Spec) { s.Join = nil })
 				w.Whole(nodes, 5*time.Second)
 				if !hasWarning(w, n, fault.Error()) {
-					w.Errorf("started on such a disk it says %+v", w.Status(n).Warnings)
+					w.Errorf("warnings after starting on a failing disk = %+v, want the disk's error", w.Status(n).Warnings)
 				}
 			}, virtual)
 		})
@@ -173,7 +173,7 @@ func TestSpoiledSnapshot(t *testing.T) {
 				n.Restart(nil)
 				w.Whole(nodes, 5*time.Second)
 				if s := w.Status(n); len(s.Warnings) < 2 { // one warning is always about encryption
-					w.Errorf("it does not say that its data dir was spoiled: %+v", s.Warnings)
+					w.Errorf("warnings = %+v, want one about the corrupt data directory", s.Warnings)
 				}
 				if after := disk.Files(); len(after) <= len(before) {
 					w.Errorf("the bad file was not kept aside: %v", after)
@@ -202,7 +202,7 @@ func TestGossipKeys(t *testing.T) {
 		w.Whole(nodes, 3*time.Second)
 		for _, n := range nodes {
 			if s := w.Status(n); !s.Cluster.Encrypted || s.Cluster.KeyFingerprint == "" {
-				w.Errorf("%s: encrypted %v, fingerprint %q", n.Name, s.Cluster.Encrypted, s.Cluster.KeyFingerprint)
+				w.Errorf("%s: encrypted %v, fingerprint %q, want encryption and a fingerprint", n.Name, s.Cluster.Encrypted, s.Cluster.KeyFingerprint)
 			}
 		}
 		start := time.Now()
@@ -224,7 +224,7 @@ func TestGossipKeys(t *testing.T) {
 			})
 			w.Logf("%s: %s", s.n.Name, w.Status(s.n).Cluster.Seeds[0].LastError)
 		}
-		w.Eventually(20*time.Second, "one of another cluster is not let in", func() error {
+		w.Eventually(20*time.Second, "a member of another cluster is rejected", func() error {
 			if s := w.Status(foreign).Cluster; s.Alive != 1 || s.Seeds[0].LastError == "" {
 				return fmt.Errorf("it sees %d, %+v", s.Alive, s.Seeds)
 			}
@@ -236,7 +236,7 @@ func TestGossipKeys(t *testing.T) {
 		w.Unharmed(start)
 		for _, n := range nodes {
 			if lines := strings.Count(n.Log(), "\n"); lines > 60 {
-				w.Errorf("strangers made %s log %d lines", n.Name, lines)
+				w.Errorf("rejected joiners made %s log %d lines, want at most 60", n.Name, lines)
 			}
 		}
 	}, realInCI(allWorlds))

@@ -43,7 +43,7 @@ func TestDoctorBehindItsOwnFirewall(t *testing.T) {
 			w.Fatal(err)
 		}
 		if got := formatFindings(d); got != "silent p1+p2" || !strings.Contains(d.Findings[0].Fix, "if none responds, allow TCP and UDP to port 7946 here") {
-			w.Errorf("got %q: %+v", got, d.Findings)
+			w.Errorf("findings = %q: %+v, want \"silent p1+p2\" and advice to open the local port", got, d.Findings)
 		}
 	})
 }
@@ -130,12 +130,12 @@ func TestDoctorNamesFaults(t *testing.T) {
 					w.Fatal(err)
 				}
 				if got := formatFindings(d); got != tt.want {
-					w.Errorf("got %q, want %q\n%+v", got, tt.want, d.Findings)
+					w.Errorf("findings = %q, want %q\n%+v", got, tt.want, d.Findings)
 				}
 				w.Logf("after %v: %+v", time.Since(began), d.Findings)
 				for _, f := range d.Findings {
 					if f.Fix == "" || f.Text == "" || strings.Contains(f.Text+f.Fix, "\n") {
-						w.Errorf("not one line with a fix: %+v", f)
+						w.Errorf("finding %+v needs a text and a fix of one line each", f)
 					}
 				}
 			})
@@ -172,7 +172,7 @@ func TestDoctorNamesAnotherRedis(t *testing.T) {
 				w.Fatal(err)
 			}
 			if got := formatFindings(d); got != want {
-				w.Errorf("%s: got %q, want %q\n%+v", p[i].Name, got, want, d.Findings)
+				w.Errorf("%s: findings = %q, want %q\n%+v", p[i].Name, got, want, d.Findings)
 			}
 		}
 	})
@@ -199,7 +199,7 @@ func TestDoctorInNamespaces(t *testing.T) {
 					break
 				}
 				if time.Now().After(end) {
-					w.Fatal("the cluster does not get whole")
+					w.Fatal("the cluster did not converge")
 				}
 			}
 			tt.fault()
@@ -207,10 +207,10 @@ func TestDoctorInNamespaces(t *testing.T) {
 			out, errOut, code := p[0].Run("doctor", "-o", "json")
 			var d api.Diagnosis
 			if err := json.Unmarshal([]byte(out), &d); err != nil {
-				w.Fatalf("%s: %v\n%s%s", tt.name, err, out, errOut)
+				w.Fatalf("%s: decoding the output of peer doctor: %v\n%s%s", tt.name, err, out, errOut)
 			}
 			if got := formatFindings(d); got != tt.want || (code == 2) != (tt.want != "") {
-				w.Errorf("%s: got %q and code %d, want %q\n%+v", tt.name, got, code, tt.want, d.Findings)
+				w.Errorf("%s: findings = %q and code %d, want %q\n%+v", tt.name, got, code, tt.want, d.Findings)
 			}
 			w.Heal()
 		}
@@ -273,7 +273,7 @@ func TestDoctorOfTheBinary(t *testing.T) {
 		do := func(args ...any) func() {
 			return func() {
 				if err := rdb.Do(w.Context(), args...).Err(); err != nil {
-					w.Fatalf("%v: %v", args, err)
+					w.Fatalf("Redis command %v failed: %v", args, err)
 				}
 			}
 		}
@@ -311,7 +311,7 @@ func TestDoctorOfTheBinary(t *testing.T) {
 		}
 		demote := func() { // b notices too, and the fault is still reported once
 			do("REPLICAOF", "127.0.0.1", "1")()
-			w.Eventually(30*time.Second, "b finds the Redis read-only", func() error {
+			w.Eventually(30*time.Second, "b reports that Redis is read-only", func() error {
 				_, _ = b.Client().Raw(w.Context(), "POST", "/v1/locks/probe", nil, nil)
 				if w.Status(b).Locks.Backend.Up {
 					return errors.New("it is up")
@@ -356,7 +356,7 @@ func TestDoctorOfTheBinary(t *testing.T) {
 			out, errOut, code := a.Run("doctor", "-o", "json")
 			var d api.Diagnosis
 			if err := json.Unmarshal([]byte(out), &d); err != nil {
-				w.Fatalf("%s: %v\n%s%s", tt.name, err, out, errOut)
+				w.Fatalf("%s: decoding the output of peer doctor: %v\n%s%s", tt.name, err, out, errOut)
 			}
 			found := len(d.Findings) > 0
 			if tt.want != "redis_slow redis" { // Redis can really be slow on a busy machine
@@ -364,7 +364,7 @@ func TestDoctorOfTheBinary(t *testing.T) {
 			}
 			validCode := code == 0 || code == 2
 			if got := formatFindings(d); got != tt.want || (code == 2) != found || !validCode {
-				w.Errorf("%s: got %q and code %d, want %q\n%+v", tt.name, got, code, tt.want, d.Findings)
+				w.Errorf("%s: findings = %q and code %d, want %q\n%+v", tt.name, got, code, tt.want, d.Findings)
 			}
 			for _, f := range d.Findings {
 				if f.Fix == "" {
@@ -387,7 +387,7 @@ func TestDoctorOnAFullDisk(t *testing.T) {
 		c := w.Place(testcluster.Spec{Name: "a"}).Command("doctor", "-o", "name")
 		c.Env = append(c.Env, "PEER_DATA_DIR="+dir)
 		if out, _ := c.Output(); string(out) != "no_agent\ndata_dir\n" || c.ProcessState.ExitCode() != 2 {
-			w.Errorf("got %q and %v", out, c.ProcessState)
+			w.Errorf("peer doctor = %q and %v, want no_agent, data_dir and exit status 2", out, c.ProcessState)
 		}
 	})
 }
@@ -421,7 +421,7 @@ func TestDoctorOfAnotherWire(t *testing.T) {
 		a := w.Start(testcluster.Spec{Name: "a", Join: []string{"127.0.0.1:" + port}})
 		out, _, code := a.Run("doctor")
 		if code != 2 || !strings.Contains(out, "upgrade the older of the two") {
-			w.Errorf("got code %d and\n%s", code, out)
+			w.Errorf("peer doctor exited with %d, want 2 and advice to upgrade:\n%s", code, out)
 		}
 	})
 }

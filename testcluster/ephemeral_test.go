@@ -93,7 +93,7 @@ func TestAllPodsReplaced(t *testing.T) {
 				w.Sleep(tt.lag)
 				w.Resolve(podSeed, pods...)
 				w.Logf("converged after %v", w.Whole(pods, 5*time.Second))
-				w.Eventually(time.Second, "no complaint", func() error { return clusterProblem(w, pods) })
+				w.Eventually(time.Second, "no pod reports a problem", func() error { return clusterProblem(w, pods) })
 			})
 		})
 	}
@@ -125,10 +125,10 @@ func TestScaleDown(t *testing.T) {
 				w.Resolve(podSeed, rest...)
 				w.Sleep(45 * time.Second)
 				if m, err := rest[0].Client().Member(w.Context(), "pod4"); err != nil || !m.Ephemeral || m.Eligible {
-					w.Errorf("after 45 s: %+v, %v", m, err)
+					w.Errorf("Member(pod4) after 45 s = %+v, %v, want it ephemeral and ineligible", m, err)
 				}
 				if err := clusterProblem(w, rest); err != nil && tt.keep > 1 { // a lone survivor may report being cut off
-					w.Errorf("after 45 s: %v", err)
+					w.Errorf("cluster problem after 45 s = %v, want none", err)
 				}
 				w.Sleep(5*time.Minute - time.Since(start))
 				if err := clusterProblem(w, rest); err != nil {
@@ -136,7 +136,7 @@ func TestScaleDown(t *testing.T) {
 				}
 				for _, n := range rest {
 					if all, err := w.Members(n); err != nil || len(all) != tt.keep {
-						w.Errorf("%s lists %v, %v", n.Name, all, err)
+						w.Errorf("%s lists %v, %v, want %d members", n.Name, all, err, tt.keep)
 					}
 				}
 				told := w.Events(start, func(s testcluster.Seen) bool { return s.By == "pod0" && s.Event.Type == api.EventForgotten })
@@ -179,12 +179,12 @@ func TestForgetFailed(t *testing.T) {
 				got = append(got, m.Name+" "+string(m.State))
 			}
 			if err != nil || !slices.Equal(got, want) {
-				w.Errorf("got %q, %v, want %q", got, err, want)
+				w.Errorf("forgotten members = %q, %v, want %q", got, err, want)
 			}
 		}
 		nodes[4].Resume()
 		rest := testcluster.Without(nodes, nodes[2], nodes[3])
-		w.Eventually(10*time.Second, "all have forgotten them", func() error {
+		w.Eventually(10*time.Second, "all members have forgotten the failed ones", func() error {
 			for _, n := range rest {
 				if all, err := w.Members(n); err != nil || len(all) != len(rest) {
 					return errors.Join(err, fmt.Errorf("%s lists %v", n.Name, all))

@@ -81,7 +81,7 @@ func TestUserEvents(t *testing.T) {
 		}
 		_, err := a.Client().Send(w.Context(), api.SendRequest{Name: "many"})
 		if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindTooManyEvents {
-			w.Errorf("the 33rd within a minute: %v", err)
+			w.Errorf("sending the 33rd event within a minute = %v, want KindTooManyEvents", err)
 		}
 		w.Sleep(time.Minute + time.Second)
 		send(api.SendRequest{Name: "many"})

@@ -35,7 +35,7 @@ func checkMemoryGrowth(w *World, n *Node, mb uint64, attack func()) {
 	after := fromProc(w, id, procfs.Proc.NewStatus).VmHWM >> 20
 	w.Logf("peak memory: %d MB before, %d MB after", before, after)
 	if after >= before+mb {
-		w.Errorf("want less than %d MB more", mb)
+		w.Errorf("peak memory grew too much, want less than %d MB more", mb)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestEndpointUnderAttack(t *testing.T) {
 			}
 			defer resp.Body.Close()
 			if _, err := io.Copy(io.Discard, resp.Body); err != nil || resp.StatusCode != http.StatusOK {
-				w.Errorf("%s, %v", resp.Status, err)
+				w.Errorf("response = %s, %v, want 200", resp.Status, err)
 			}
 			return time.Since(start)
 		}

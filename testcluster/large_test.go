@@ -204,7 +204,7 @@ func (c *largeCluster) killQuarter(binary string) {
 	kill := fmt.Sprint("kill -9 ", strings.Trim(fmt.Sprint(pids(c.World, victims...)), "[]"))
 	start := time.Now()
 	if out, err := exec.Command("nice", "-n", "-20", "sh", "-c", kill).CombinedOutput(); err != nil {
-		c.Fatalf("%v: %s", err, out)
+		c.Fatalf("killing the agents failed: %v: %s", err, out)
 	}
 	for _, n := range victims {
 		n.Kill() // waits for the process to exit

@@ -104,15 +104,15 @@ func (h *history) check(w *World) {
 	for i, b := range h.holds[1:] {
 		a := h.holds[i]
 		if b.from.Before(a.till) || a.till.IsZero() {
-			w.Errorf("%s held it until %v, %s from %v", a.by, a.till, b.by, b.from)
+			w.Errorf("the holds overlap: %s held it until %v, %s from %v", a.by, a.till, b.by, b.from)
 		}
 		if b.fence <= a.fence {
-			w.Errorf("fence %d of %s after fence %d of %s", b.fence, b.by, a.fence, a.by)
+			w.Errorf("fence %d of %s after fence %d of %s, want a higher fence", b.fence, b.by, a.fence, a.by)
 		}
 	}
 	for _, err := range h.errs {
 		if !errors.Is(err, lockclient.ErrUnavailable) {
-			w.Errorf("an error without a type: %v", err)
+			w.Errorf("lock error = %v, want ErrUnavailable", err)
 		}
 	}
 }
@@ -230,22 +230,22 @@ func TestHolderIsStoppedAndGoesOn(t *testing.T) {
 		w.Sleep(2 * ttl)
 		a.Resume()
 		if old.Valid() {
-			w.Error("the stopped holder still believes in it")
+			w.Error("the paused holder's lock is still valid, want it lost")
 		}
 		select {
 		case <-old.Context().Done():
 		default:
-			w.Error("its context is not done")
+			w.Error("the lost lock's context is not done")
 		}
 		if err := old.Release(w.Context()); !errors.Is(err, lockclient.ErrLost) {
-			w.Errorf("its release: %v, want ErrLost", err)
+			w.Errorf("Release of the lost lock = %v, want ErrLost", err)
 		}
 		w.Sleep(2 * ttl)
 		if !l.Valid() || l.Fence() <= old.Fence() {
-			w.Errorf("the new lock was harmed: valid %v, fence %d after %d", l.Valid(), l.Fence(), old.Fence())
+			w.Errorf("the new lock: valid %v, fence %d, want it valid with a fence above %d", l.Valid(), l.Fence(), old.Fence())
 		}
 		if info, err := second.Inspect(w.Context(), "demo"); err != nil || info.Holder == nil || info.Holder.Node != "p1" {
-			w.Errorf("inspect: %+v, %v", info, err)
+			w.Errorf("Inspect = %+v, %v, want holder p1", info, err)
 		}
 	}, virtual)
 }
@@ -297,7 +297,7 @@ func TestRedisDown(t *testing.T) {
 			w.Errorf("locks without Redis: %v, want a problem of kind %s that names a fix", err, api.KindRedis)
 		}
 		if took := time.Since(asked); took > w.Limit(time.Second) {
-			w.Errorf("the error took %v", took)
+			w.Errorf("the error took %v, want at most about 1s", took)
 		}
 		backend(false)
 		dialled := dials.Load
@@ -316,10 +316,10 @@ func TestRedisDown(t *testing.T) {
 		for _, n := range nodes {
 			w.Rotation(n, nodes)
 			if _, err := n.Client().Raw(w.Context(), "GET", "/readyz", nil, nil); err != nil {
-				w.Errorf("%s is not ready for want of Redis: %v", n.Name, err)
+				w.Errorf("/readyz of %s while Redis is down = %v, want ready", n.Name, err)
 			}
 			if page, err := n.Client().Raw(w.Context(), "GET", "/", nil, nil); err != nil || len(page) < 500 {
-				w.Errorf("page of %s: %d bytes, %v", n.Name, len(page), err)
+				w.Errorf("page of %s: %d bytes, %v, want at least 500 bytes", n.Name, len(page), err)
 			}
 		}
 		w.Unharmed(start)
@@ -347,7 +347,7 @@ func TestRedisRefusesForAReason(t *testing.T) {
 			_, err := c.TryAcquire(w.Context(), "demo")
 			var u *lockclient.UnavailableError
 			if !errors.As(err, &u) || u.Cause == lockclient.CauseOther || u.Fix == "" {
-				w.Errorf("%s: got %v", tt.answer, err)
+				w.Errorf("%s: error = %v, want an UnavailableError with a specific cause and a fix", tt.answer, err)
 			}
 			// A replica and a server that is out of memory both still respond to pings.
 			if tt.want != "loading" && tt.want != "password" {
@@ -363,7 +363,7 @@ func TestRedisRefusesForAReason(t *testing.T) {
 			mini.SetError("")
 			l, err := c.TryAcquire(w.Context(), "demo")
 			if err != nil {
-				w.Fatalf("after %s: %v", tt.answer, err)
+				w.Fatalf("TryAcquire failed after %s: %v", tt.answer, err)
 			}
 			if err := l.Release(w.Context()); err != nil {
 				w.Error(err)
@@ -388,7 +388,7 @@ func TestRealRedisRefuses(t *testing.T) {
 				cmd := n.Command("lock", "--wait", "0", "demo", "--", "echo", "entered")
 				cmd.Env = append(cmd.Env, "PEER_REDIS_URL="+url)
 				if out, err := cmd.CombinedOutput(); err == nil || !contains(string(out), want) || contains(string(out), "entered") {
-					w.Errorf("%s, URL %q: %v: %s", settings, url, err, out)
+					w.Errorf("%s, URL %q: peer lock = %v: %s; want it to fail with %q before COMMAND runs", settings, url, err, out, want)
 				}
 			}
 		}

@@ -53,7 +53,7 @@ func TestLockHandOver(t *testing.T) {
 		w.Sleep(2*ttl + ttl/2)
 		select {
 		case <-waiting:
-			w.Fatal("granted while it was held")
+			w.Fatal("the waiter got the lock while it was held")
 		default:
 		}
 		if !held.Valid() {
@@ -79,7 +79,7 @@ func TestLockHandOver(t *testing.T) {
 			w.Errorf("fence %d after %d: it must rise", l.Fence(), held.Fence())
 		}
 		if w.Name == "virtual" && held.Valid() {
-			w.Error("two holders believe in it at the same time")
+			w.Error("the old and the new holder's locks are both valid")
 		}
 		if err := l.Release(w.Context()); err != nil {
 			w.Error(err)

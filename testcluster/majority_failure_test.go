@@ -39,7 +39,7 @@ func TestMostLosePower(t *testing.T) {
 				}
 				// Survivors may briefly lose sight of each other, but must stop selecting the dead
 				// hosts.
-				w.Eventually(majorityLimit, "none of the dead is handed out", func() error {
+				w.Eventually(majorityLimit, "no dead member is selected", func() error {
 					for _, n := range rest {
 						if c := w.Status(n).Cluster; c.Alive > tt.left {
 							return fmt.Errorf("%v", counts())
@@ -48,7 +48,7 @@ func TestMostLosePower(t *testing.T) {
 					return nil
 				})
 				w.Logf("none of the dead was handed out after %v", time.Since(start))
-				w.Eventually(time.Minute, "those that are left have buried the others", func() error {
+				w.Eventually(time.Minute, "the survivors have declared the others failed", func() error {
 					for _, n := range rest {
 						if c := w.Status(n).Cluster; c.Alive != tt.left || c.Failed != tt.n-tt.left {
 							return fmt.Errorf("%v", counts())

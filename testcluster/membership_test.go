@@ -75,7 +75,7 @@ func TestSeedsDownAtTheStart(t *testing.T) {
 			nodes = append(nodes, w.Start(Spec{Name: fmt.Sprintf("p%d", i), Join: []string{seed.Addr()}}))
 		}
 		for _, n := range nodes {
-			w.Eventually(5*time.Second, "says that it is alone, and why", func() error {
+			w.Eventually(5*time.Second, "the agent reports that it is alone, and why", func() error {
 				s := w.Status(n)
 				if s.Node.State != "alive" || s.Cluster.Alive != 1 {
 					return fmt.Errorf("%s is %s among %d", n.Name, s.Node.State, s.Cluster.Alive)
@@ -89,10 +89,10 @@ func TestSeedsDownAtTheStart(t *testing.T) {
 				return nil
 			})
 			if _, err := n.Client().Raw(w.Context(), "GET", "/readyz", nil, nil); err == nil {
-				w.Errorf("%s says that it is ready", n.Name)
+				w.Errorf("%s is ready before it has joined, want /readyz to fail", n.Name)
 			}
 			if _, err := n.Client().Raw(w.Context(), "GET", "/v1/next", nil, nil); err == nil {
-				w.Errorf("%s hands out a turn before it has joined", n.Name)
+				w.Errorf("/v1/next on %s succeeded before it joined, want an error", n.Name)
 			}
 		}
 		w.Sleep(3 * time.Second)
@@ -140,7 +140,7 @@ func TestSameNameOnANewAddress(t *testing.T) {
 		n.Move()
 		start := time.Now()
 		n.Restart(nil)
-		w.Eventually(400*ms, "all see it at its new address", func() error {
+		w.Eventually(400*ms, "all members see the new address", func() error {
 			for _, by := range rest {
 				all, err := w.Members(by)
 				if err != nil {
@@ -160,7 +160,7 @@ func TestSameNameOnANewAddress(t *testing.T) {
 		for _, by := range rest {
 			for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.By == by.Name && s.About(n.Name) }) {
 				if s.Event.Member.Instance == instance && s.Event.Type != "joined" && s.Event.Type != "updated" {
-					w.Errorf("its new start flapped: %v", s)
+					w.Errorf("the restarted member flapped: %v", s)
 				}
 			}
 		}
@@ -175,7 +175,7 @@ func TestTwoLivePeersWithOneName(t *testing.T) {
 		start := time.Now()
 		twin := w.Start(Spec{Name: "p1", Join: []string{nodes[0].Addr()}})
 		for _, by := range append(slices.Clone(nodes), twin) {
-			w.Eventually(3*time.Second, "both are shown in conflict, the first handed out", func() error {
+			w.Eventually(3*time.Second, "both members are shown in conflict, and the first is selected", func() error {
 				doc, err := by.Client().Members(w.Context(), membersNamed("p1"))
 				if err != nil {
 					return err
@@ -198,7 +198,7 @@ func TestTwoLivePeersWithOneName(t *testing.T) {
 		}
 		for _, n := range []*Node{nodes[1], twin} {
 			if s := w.Status(n); s.Verdict.OK || s.Node.State != "alive" {
-				w.Errorf("%s at %s: %+v, %s", n.Name, n.Addr(), s.Verdict, s.Node.State)
+				w.Errorf("%s at %s: %+v, %s, want a problem in the verdict and the state alive", n.Name, n.Addr(), s.Verdict, s.Node.State)
 			}
 		}
 		w.Unharmed(start)
@@ -230,7 +230,7 @@ func TestRollingRestart(t *testing.T) {
 			ask := nodes[(i+1)%len(nodes)]
 			others := testcluster.Without(nodes, n)
 			n.Stop()
-			w.Never(3*time.Second, "turns while it is away", func() error {
+			w.Never(3*time.Second, "selection goes wrong while a member is stopped", func() error {
 				switch got := w.Turn(ask); got {
 				case "":
 					return fmt.Errorf("%s had nobody to hand out", ask.Name)
@@ -265,7 +265,7 @@ func TestOneHostsClockIsWrong(t *testing.T) {
 					}
 					for name, m := range all {
 						if m.HeartbeatAgeMS < 0 || m.HeartbeatAgeMS > 20_000 {
-							w.Errorf("%s: heartbeat of %s is %d ms old", n.Name, name, m.HeartbeatAgeMS)
+							w.Errorf("%s: heartbeat of %s is %d ms old, want 0 to 20000", n.Name, name, m.HeartbeatAgeMS)
 						}
 					}
 				}

@@ -177,7 +177,7 @@ func electionsThroughAnUpgrade(t *testing.T, from testcluster.Release) {
 			before := work.awaitSettled(on)
 			w.Sleep(1500 * time.Millisecond) // longer than the maximum queue polling interval
 			if moves := len(work.starts()) - before; moves != 0 {
-				w.Errorf("%s: %d moves in a steady state", when, moves)
+				w.Errorf("%s: %d moves in a steady state, want 0", when, moves)
 			}
 		}
 		steady("before", nodes)
@@ -191,7 +191,7 @@ func electionsThroughAnUpgrade(t *testing.T, from testcluster.Release) {
 			w.Whole(nodes, 5*time.Second)
 			steady("with another agent on "+n.Name, nodes)
 			if moves := len(work.starts()) - before; moves != 0 && from != v030 {
-				w.Errorf("replacing the agent of %s moved %d workers", n.Name, moves)
+				w.Errorf("replacing the agent of %s moved %d workers, want 0", n.Name, moves)
 			}
 			work.stop(n)
 			work.start(n)

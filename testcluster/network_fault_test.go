@@ -123,7 +123,7 @@ func TestDrainsOnLossyNetwork(t *testing.T) {
 		slices.Sort(took)
 		w.Logf("known to all after %v", took)
 		if late := took[len(took)*3/4]; late > time.Second {
-			w.Errorf("a quarter of the drains is known to all only after %v", late)
+			w.Errorf("the 75th percentile for a drain to reach all members is %v, want at most 1s", late)
 		}
 	}, virtual)
 }
@@ -147,7 +147,7 @@ func TestStreamsCut(t *testing.T) {
 		w.Sleep(30 * time.Second)
 		changes := w.Events(start, func(s testcluster.Seen) bool { return s.Event.Member != nil })
 		if len(changes) > 0 {
-			w.Errorf("cut streams made %d changes of view, first %v", len(changes), changes[0])
+			w.Errorf("stream resets caused %d view changes, want none; first: %v", len(changes), changes[0])
 		}
 		w.Whole(nodes, 0)
 	}, withNamespacesIfLong(virtual))
@@ -170,7 +170,7 @@ func TestRejectingFirewallBetweenAPair(t *testing.T) {
 			byPair := s.By == a.Name || s.By == b.Name
 			aboutPair := s.About(a.Name) || s.About(b.Name)
 			if !byPair || !aboutPair {
-				w.Errorf("a firewall between %s and %s: %v", a.Name, b.Name, s)
+				w.Errorf("a firewall between %s and %s affected another member: %v", a.Name, b.Name, s)
 			}
 		}
 		w.Heal()

@@ -78,7 +78,7 @@ func TestDeafRack(t *testing.T) {
 			w.Sleep(40 * time.Second)
 			w.Whole(rest, 0)
 			if s := w.Status(rack[0]); s.Verdict.OK {
-				w.Errorf("a host in the rack says %q", s.Verdict.Text)
+				w.Errorf("the verdict is OK (%q), want a problem reported", s.Verdict.Text)
 			}
 			w.Heal()
 			w.Whole(nodes, time.Minute)
@@ -143,12 +143,12 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 		default:
 			healthy++
 			if healthy <= 5 {
-				w.Errorf("a healthy one about a healthy one: %v", s)
+				w.Errorf("a healthy member saw another healthy member change state: %v", s)
 			}
 		}
 	}
 	if want := (n - len(faulty)) * len(faulty); 3*len(faulty) < n && len(about) != want {
-		w.Errorf("a sick one has left the rotation of a healthy one in %d cases, want %d: %v", len(about), want, about)
+		w.Errorf("a faulty member left a healthy member's rotation in %d cases, want %d: %v", len(about), want, about)
 	}
 	var most []string
 	all := 0
@@ -160,7 +160,7 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 	}
 	w.Logf("%s: %d changes of state about %d, at most %d in one view, %d about healthy ones", f.name, all, len(faulty), len(most), healthy)
 	if len(most) > maxStateChanges {
-		w.Errorf("%d changes of state about one in one view, want at most %d:\n%s", len(most), maxStateChanges, strings.Join(most, "\n"))
+		w.Errorf("a member changed state %d times in one view, want at most %d:\n%s", len(most), maxStateChanges, strings.Join(most, "\n"))
 	}
 	for _, n := range faulty {
 		if len(f.wantWarnings) > 0 {

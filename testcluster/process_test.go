@@ -36,10 +36,10 @@ func TestThreeProcesses(t *testing.T) {
 		out := mustRun(w, nodes[0], 0, "members", "-o", "json")
 		var doc api.Members
 		if err := json.Unmarshal([]byte(out), &doc); err != nil || len(doc.Members) != 3 || doc.SeenBy != "p0" {
-			w.Errorf("peer members -o json: %v, %s", err, out)
+			w.Errorf("peer members -o json: %v, %s, want 3 members seen by p0", err, out)
 		}
 		if out := mustRun(w, nodes[0], 0, "members"); !strings.Contains(out, "p2") || strings.Contains(out, "\x1b") {
-			w.Errorf("peer members:\n%s", out)
+			w.Errorf("peer members lacks p2, or has escape sequences:\n%s", out)
 		}
 		turns := map[string]int{}
 		for range 9 {
@@ -55,7 +55,7 @@ func TestThreeProcesses(t *testing.T) {
 		w.Logf("kill -9 was seen after %v", took)
 		for range 6 {
 			if got := mustRun(w, nodes[0], 0, "next", "-o", "name"); got == "p2\n" {
-				w.Error("peer next handed out the dead")
+				w.Error("peer next selected the dead member p2")
 			}
 		}
 
@@ -69,10 +69,10 @@ func TestThreeProcesses(t *testing.T) {
 		w.Logf("SIGTERM to gone: %v", time.Since(start))
 		w.Told(start, nodes[:1], "left", "p1", time.Second)
 		if out := mustRun(w, nodes[0], 0, "members"); !strings.Contains(out, "left") {
-			w.Errorf("peer members:\n%s", out)
+			w.Errorf("peer members shows no member as left:\n%s", out)
 		}
 		if got := mustRun(w, nodes[0], 0, "next", "-o", "name"); got != "p0\n" {
-			w.Errorf("alone, peer next says %q", got)
+			w.Errorf("peer next on the only member = %q, want p0", got)
 		}
 	})
 }
@@ -132,7 +132,7 @@ func contend(w *World, nodes []*Node) []uint64 {
 	first.cmd.Wait()
 	for _, c := range []*contender{second, third} {
 		if err := c.cmd.Wait(); err != nil {
-			w.Errorf("a contender: %v", err)
+			w.Errorf("a contender failed: %v", err)
 		}
 	}
 	var fences []uint64
@@ -141,7 +141,7 @@ func contend(w *World, nodes []*Node) []uint64 {
 		var fence uint64
 		var from, to int64
 		if n, _ := fmt.Sscan(c.out.String(), &from, &fence, &to); n < 2 {
-			w.Fatalf("a contender wrote %q", &c.out)
+			w.Fatalf("a contender wrote %q, want a start time and a fence", &c.out)
 		}
 		fences = append(fences, fence)
 		begun = append(begun, time.Unix(0, from))
@@ -153,10 +153,10 @@ func contend(w *World, nodes []*Node) []uint64 {
 	took := begun[1].Sub(killed)
 	w.Logf("the next one had the lock %v after its holder was killed, ttl %v", took, ttl)
 	if took > ttl/3 {
-		w.Errorf("hand-over took %v, ttl %v", took, ttl)
+		w.Errorf("the handover took %v, want at most a third of the TTL of %v", took, ttl)
 	}
 	if begun[2].Before(ended[1]) {
-		w.Errorf("the third had it %v before the second was done", ended[1].Sub(begun[2]))
+		w.Errorf("the third contender had the lock %v before the second was done", ended[1].Sub(begun[2]))
 	}
 	return fences
 }
@@ -176,7 +176,7 @@ func TestProcessStopped(t *testing.T) {
 		w.Logf("stopped for 3 s, whole %v after it went on", w.Whole(nodes, returnLimit))
 		w.Sleep(2 * time.Second)
 		for _, s := range w.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "failed" }) {
-			w.Errorf("a verdict: %v", s)
+			w.Errorf("a member was declared failed, want none: %v", s)
 		}
 		w.Unharmed(start, nodes[1])
 		checkStallReported(w, nodes[1], start)
@@ -189,11 +189,11 @@ func checkStallReported(w *World, n *testcluster.Node, start time.Time) {
 	w.Helper()
 	told := w.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "stalled" })
 	if len(told) != 1 || told[0].By != n.Name || !told[0].About(n.Name) {
-		w.Errorf("%s was stopped, and these say so: %v", n.Name, told)
+		w.Errorf("stall events after pausing %s = %v, want one, from that member about itself", n.Name, told)
 	}
 	s := w.Status(n)
 	if c := s.Cluster; c.Stalls != 1 || c.StalledMS < 2000 {
-		w.Errorf("%s counts %d stalls of %d ms in all", n.Name, c.Stalls, c.StalledMS)
+		w.Errorf("%s counts %d stalls of %d ms in all, want 1 stall of at least 2000 ms", n.Name, c.Stalls, c.StalledMS)
 	}
 	if !slices.ContainsFunc(s.Warnings, func(x api.Warning) bool { return x.Code == "stalled" }) {
 		w.Errorf("%s does not warn that it was stopped: %v", n.Name, s.Warnings)

@@ -50,7 +50,7 @@ func TestProxiesAvoidAClosedPort(t *testing.T) {
 				noError(w, err)
 			}
 			if n := attempts(); n != "0" {
-				w.Errorf("%s tried the closed port %s times", p.name, n)
+				w.Errorf("%s tried the closed port %s times, want 0", p.name, n)
 			}
 		}
 

@@ -113,7 +113,7 @@ func TestJoinIsSeenByAll(t *testing.T) {
 		nodes = append(nodes, late)
 		w.Whole(nodes, time.Second)
 		for _, n := range nodes {
-			w.Eventually(time.Second, "its tags are known", func() error {
+			w.Eventually(time.Second, "the new member's tags are known", func() error {
 				all, err := w.Members(n)
 				if err != nil {
 					return err
@@ -127,7 +127,7 @@ func TestJoinIsSeenByAll(t *testing.T) {
 		}
 		for _, n := range nodes {
 			if s := w.Status(n); !s.Verdict.OK || s.Cluster.Size != 4 || s.Node.State != "alive" {
-				w.Errorf("status of %s: %+v of %d, %s", n.Name, s.Verdict, s.Cluster.Size, s.Node.State)
+				w.Errorf("status of %s: %+v of %d, %s, want OK, 4 members and alive", n.Name, s.Verdict, s.Cluster.Size, s.Node.State)
 			}
 		}
 		w.Unharmed(start)
@@ -148,7 +148,7 @@ func TestKilledPeerIsNeverHandedOutAgain(t *testing.T) {
 			w.Rotation(n, rest)
 			all, err := w.Members(n)
 			if m := all[victim.Name]; err != nil || m.State != "failed" || m.Cause != "crashed" || m.Eligible {
-				w.Errorf("%s sees %s %s, %s, %v", n.Name, victim.Name, m.State, m.Cause, err)
+				w.Errorf("%s sees %s %s, %s, %v, want failed, crashed and ineligible", n.Name, victim.Name, m.State, m.Cause, err)
 			}
 		}
 		w.Unharmed(start, victim)
@@ -241,11 +241,11 @@ func pauseScenario(w *World, stop time.Duration) {
 	w.Whole(nodes, 0)
 	verdicts := w.Events(start, func(s testcluster.Seen) bool { return s.Event.Type == "failed" })
 	if stop < 5*time.Second && len(verdicts) > 0 {
-		w.Errorf("stopped for %v: %v", stop, verdicts)
+		w.Errorf("a pause of %v caused the failure events %v, want none", stop, verdicts)
 	}
 	for _, s := range verdicts {
 		if s.By == victim.Name && s.At.After(resumed) {
-			w.Errorf("it has called another dead: %v", s)
+			w.Errorf("the resumed member declared another member failed: %v", s)
 		}
 	}
 	w.Unharmed(start, victim)
@@ -327,7 +327,7 @@ func TestHealedPartition(t *testing.T) {
 						}
 					}
 					if doubts > tt.n/8 {
-						w.Errorf("members doubted others of their own half %d times", doubts)
+						w.Errorf("members doubted others of their own half %d times, want at most %d", doubts, tt.n/8)
 					}
 				}
 				w.Heal()
@@ -353,7 +353,7 @@ func TestHealedCut(t *testing.T) {
 		a := nodes[:2*size/5]
 		b := nodes[2*size/5:]
 		w.Cut(a, b)
-		took := w.Eventually(failureTimeout(size), "each side has buried the other", func() error {
+		took := w.Eventually(failureTimeout(size), "each side has declared the other failed", func() error {
 			for _, n := range nodes {
 				if s := w.Status(n); s.Cluster.Failed < len(a) {
 					return fmt.Errorf("%s counts %d failed", n.Name, s.Cluster.Failed)

@@ -84,7 +84,7 @@ func TestThreeOfOneName(t *testing.T) {
 		}
 		agree := func(by, webs []*Node, within time.Duration) {
 			w.Helper()
-			took := w.Eventually(within, "every view hands out the first", func() error {
+			took := w.Eventually(within, "every view selects the oldest member", func() error {
 				for _, n := range by {
 					doc, err := n.Client().Members(w.Context(), membersNamed("web"))
 					if err != nil {
@@ -114,7 +114,7 @@ func TestThreeOfOneName(t *testing.T) {
 		agree(all, webs, 3*time.Second)
 		for _, n := range webs {
 			if s := w.Status(n); s.Verdict.OK || !strings.Contains(s.Verdict.Text+strings.Join(s.Verdict.Reasons, " "), "web") {
-				w.Errorf("the one at %s says %+v", n.Addr(), s.Verdict)
+				w.Errorf("the verdict at %s = %+v, want a problem that names web", n.Addr(), s.Verdict)
 			}
 		}
 		webs[0].Stop()
@@ -146,7 +146,7 @@ func TestAllLeaveAtOnce(t *testing.T) {
 		wg.Wait()
 		w.Logf("five left at once: the last was gone after %v", longest)
 		if limit := w.Limit(time.Second); longest > limit {
-			w.Errorf("the last was gone after %v, want %v", longest, limit)
+			w.Errorf("the slowest leave took %v, want at most %v", longest, limit)
 		}
 	}, allWorlds)
 }

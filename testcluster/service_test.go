@@ -86,7 +86,7 @@ func TestUnhealthyIsOutOfRotationEverywhere(t *testing.T) {
 			p.fell.Store(0)
 			p.bad.Store(0)
 			p.code.Store(500)
-			w.Eventually(30*time.Second, "its check falls", func() error {
+			w.Eventually(30*time.Second, "the instance's check fails", func() error {
 				if p.fell.Load() == 0 {
 					return errors.New("three bad answers have not been given")
 				}
@@ -99,20 +99,20 @@ func TestUnhealthyIsOutOfRotationEverywhere(t *testing.T) {
 				for range 20 {
 					next, err := n.Client().Next(w.Context(), api.NextQuery{Service: "web"})
 					if err != nil || next.Peers[0].Name == faulty.Name || next.Peers[0].Port != 8080 {
-						w.Fatalf("%s hands out %+v, %v", n.Name, next.Peers, err)
+						w.Fatalf("Next on %s = %+v, %v, want a healthy instance on port 8080", n.Name, next.Peers, err)
 					}
 				}
 			}
 			g, err := nodes[1].Client().Service(w.Context(), "web", api.ServicesQuery{})
 			if err != nil || len(g.Instances) != 10 {
-				w.Errorf("the sick one is not visible: %d instances, %v", len(g.Instances), err)
+				w.Errorf("the service lists %d instances (error %v), want 10 including the unhealthy one", len(g.Instances), err)
 			}
 			p.code.Store(204)
 			w.Eventually(30*time.Second, "it is back", eligible(10))
 		}
 		w.Logf("out of all ten rotations %v after the fall at the worst", worst)
 		if worst > time.Second {
-			w.Errorf("out of all ten rotations only %v after the fall, want 1s", worst)
+			w.Errorf("the instance left all ten rotations %v after its check failed, want at most 1s", worst)
 		}
 	})
 }
@@ -131,7 +131,7 @@ func TestRegistrationsAreKept(t *testing.T) {
 			w.Fatal(err)
 		}
 		if g, err := b.Client().Service(ctx, "web", api.ServicesQuery{}); err != nil || g.Eligible != 1 {
-			w.Errorf("who has registered it asks at once: %+v, %v", g, err)
+			w.Errorf("Service right after registering = %+v, %v, want 1 eligible instance", g, err)
 		}
 		at := func(want string) {
 			w.Helper()
@@ -162,7 +162,7 @@ func TestRegistrationsAreKept(t *testing.T) {
 		}
 		at("nobody")
 		if g, err := a.Client().Service(ctx, "web", api.ServicesQuery{}); err != nil || len(g.Instances) != 1 || !g.Instances[0].Draining || g.Instances[0].Weight != 3 {
-			w.Errorf("while it drains: %+v, %v", g, err)
+			w.Errorf("Service during the drain = %+v, %v, want one draining instance of weight 3", g, err)
 		}
 		b.Kill()
 		b.Restart(nil)

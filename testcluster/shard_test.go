@@ -112,7 +112,7 @@ func (f *shardCluster) check() {
 			overlap := a.till.IsZero() || b.from.Before(a.till)
 			fenceReused := b.fence == a.fence && b.by != a.by
 			if overlap || b.fence < a.fence || fenceReused {
-				f.Errorf("shard %d: %+v, then %+v", s, *a, *b)
+				f.Errorf("shard %d: %+v, then %+v, want no overlap, and a higher fence for each new owner", s, *a, *b)
 			}
 		}
 	}
@@ -279,7 +279,7 @@ func TestShardsLeaveAFailingHost(t *testing.T) {
 		w.Sleep(time.Minute)
 		_, gap := f.awaitBalanced(time.Now().Add(-50*time.Second), nodes[1:], time.Second)
 		if starts < 4 || starts > 25 || gap > 100*ms {
-			w.Errorf("%d starts in a minute, and a gap of %v", starts, gap)
+			w.Errorf("%d starts in a minute, and a gap of %v, want 4 to 25 starts and at most 100ms", starts, gap)
 		}
 	})
 }
@@ -306,7 +306,7 @@ func TestShardsLeaveTwoFailingHosts(t *testing.T) {
 		noError(w, err)
 		for _, host := range set.Hosts[1:] {
 			if host.Ineligible != api.IneligibleFailing || !strings.Contains(host.Reason, "no disk") {
-				w.Errorf("got %+v, want it failing, with the reason", host)
+				w.Errorf("host = %+v, want it failing, with the reason", host)
 			}
 		}
 		for _, n := range nodes {
@@ -368,7 +368,7 @@ func TestShardCountsDisagree(t *testing.T) {
 		f.awaitBalanced(time.Now(), nodes[:1], time.Second)
 		start := time.Now()
 		if err := f.try(nodes[1], 3); !errors.Is(err, shard.ErrShardCount) {
-			w.Errorf("a newcomer got %v", err)
+			w.Errorf("joining with a different shard count = %v, want ErrShardCount", err)
 		}
 		if err := f.try(nodes[1], api.MaxShards+1); err == nil {
 			w.Error("too many shards are accepted")
@@ -380,7 +380,7 @@ func TestShardCountsDisagree(t *testing.T) {
 		f.mu.Lock()
 		for s, h := range f.history {
 			if len(h) != 1 {
-				w.Errorf("shard %d was started %d times: the other count works across the partition", s, len(h))
+				w.Errorf("shard %d was started %d times during the partition, want 1", s, len(h))
 			}
 		}
 		f.mu.Unlock()
@@ -390,10 +390,10 @@ func TestShardCountsDisagree(t *testing.T) {
 		case <-time.After(time.Minute):
 		}
 		if err := f.members[nodes[1]].Close(); !errors.Is(err, shard.ErrShardCount) {
-			w.Errorf("after a partition the younger one got %v", err)
+			w.Errorf("Close of the younger candidate after the partition = %v, want ErrShardCount", err)
 		}
 		if moves, _ := f.awaitBalanced(start, nodes[:1], time.Second); moves != 0 {
-			w.Errorf("%d moves", moves)
+			w.Errorf("%d shards moved, want 0", moves)
 		}
 	})
 }

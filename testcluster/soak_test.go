@@ -207,10 +207,10 @@ func TestSoak(t *testing.T) {
 		after, heapAfter := footprint(w)
 		w.Logf("seed %d: %d faults in %v; goroutines %d before, %d after; heap %d KiB before, %d KiB after", seed, faults, lasts, goroutines, after, heap>>10, heapAfter>>10)
 		if after > goroutines+goroutines/10 {
-			w.Errorf("seed %d: %d goroutines before, %d after", seed, goroutines, after)
+			w.Errorf("seed %d: %d goroutines before, %d after, want at most 10%% more", seed, goroutines, after)
 		}
 		if heapAfter > 2*heap+8<<20 {
-			w.Errorf("seed %d: %d KiB before, %d KiB after", seed, heap>>10, heapAfter>>10)
+			w.Errorf("seed %d: the heap grew from %d KiB to %d KiB, want at most double plus 8 MiB", seed, heap>>10, heapAfter>>10)
 		}
 	}, virtual)
 }
@@ -259,7 +259,7 @@ func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func(
 		w.Sleep(15 * time.Second)
 		for _, n := range nodes { // a damped member may still be suspect
 			if s := w.Status(n); s.Cluster.Alive+s.Cluster.Suspect != len(nodes) {
-				w.Fatalf("seed %d: 15 s after the end of the last of these %s sees %+v, want %d alive or suspect:\n%s", seed, n.Name, s.Cluster, len(nodes), last(done, 6))
+				w.Fatalf("seed %d: 15 s after the faults below, %s sees %+v, want %d alive or suspect:\n%s", seed, n.Name, s.Cluster, len(nodes), last(done, 6))
 			}
 		}
 		for waited := 15 * time.Second; ; waited += 5 * time.Second {
@@ -271,14 +271,14 @@ func soak(w *World, nodes []*Node, seed uint64, lasts time.Duration, round func(
 				break
 			}
 			if waited > 6*time.Minute { // longer than the maximum damping
-				w.Fatalf("seed %d: %v after the end of the last of these one sees %d alive, want %d:\n%s", seed, waited, least, len(nodes), last(done, 6))
+				w.Fatalf("seed %d: %v after the faults below, a member sees %d alive, want %d:\n%s", seed, waited, least, len(nodes), last(done, 6))
 			}
 			w.Sleep(5 * time.Second)
 		}
 		for _, n := range nodes {
 			if people.unconfirmed[n.Name] {
 				if err := people.change(w, n); err != nil {
-					w.Fatalf("seed %d: change %s after these: %v\n%s", seed, n.Name, err, last(done, 6))
+					w.Fatalf("seed %d: changing %s failed after the faults below: %v\n%s", seed, n.Name, err, last(done, 6))
 				}
 			}
 		}

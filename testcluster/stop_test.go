@@ -40,11 +40,11 @@ func TestStoppedTwice(t *testing.T) {
 		}
 		wg.Wait()
 		if took[0] < 100*time.Millisecond {
-			t.Fatalf("it stopped in %v: this shows nothing", took[0])
+			t.Fatalf("the agent stopped in %v, want at least 100ms so that the calls overlap", took[0])
 		}
 		for _, d := range took {
 			if d != took[0] {
-				t.Errorf("they took %v, want all the same", took)
+				t.Errorf("the concurrent calls took %v, want equal durations", took)
 			}
 		}
 	})

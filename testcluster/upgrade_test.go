@@ -115,7 +115,7 @@ func (q *queue) join(n *Node) {
 	q.w.Cleanup(func() { cmd.Process.Kill() })
 	q.peers = append(q.peers, cmd)
 	waiting := len(q.peers) - q.ended - 1
-	q.w.Eventually(10*time.Second, "it is in the queue", func() error {
+	q.w.Eventually(10*time.Second, "the contender is in the queue", func() error {
 		doc, err := n.Client().Locks(q.w.Context())
 		if err != nil {
 			return err
@@ -136,7 +136,7 @@ func (q *queue) next() {
 		q.w.Fatal(err)
 	}
 	if err := q.peers[q.ended].Wait(); err != nil {
-		q.w.Errorf("number %d: %v", q.ended, err)
+		q.w.Errorf("contender %d failed: %v", q.ended, err)
 	}
 	q.ended++
 }
@@ -155,13 +155,13 @@ func (q *queue) end() {
 	lines := strings.Split(strings.TrimSpace(string(log)), "\n")
 	last := uint64(0)
 	if len(lines) != 2*len(q.peers) {
-		q.w.Fatalf("%d held the lock, and wrote\n%s", len(q.peers), log)
+		q.w.Fatalf("want two log lines from each of %d holders, got\n%s", len(q.peers), log)
 	}
 	for i := range q.peers {
 		var fence uint64
 		_, err := fmt.Sscanf(lines[2*i], fmt.Sprint(i, " in %d"), &fence)
 		if err != nil || lines[2*i+1] != fmt.Sprint(i, " out") || fence <= last {
-			q.w.Errorf("number %d was not in alone, in its turn and with a higher fence:\n%s", i, log)
+			q.w.Errorf("contender %d did not run alone, in order and with a higher fence:\n%s", i, log)
 		}
 		last = fence
 	}

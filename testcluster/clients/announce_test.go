@@ -42,7 +42,7 @@ func TestWorkersShareAnInstance(t *testing.T) {
 			workers[i].input.Close()
 			workers[i].expect("closed")
 			if got := h.health(); got != want {
-				h.Errorf("after worker %d has closed: got %q, want %q", i, got, want)
+				h.Errorf("after worker %d has closed: health = %q, want %q", i, got, want)
 			}
 			workers[i].exits()
 		}
@@ -80,7 +80,7 @@ func TestOptionalAnnouncementStartsWithoutAnAgent(t *testing.T) {
 		h.awaitHealth("passing")
 		p.exits()
 		if got := h.health(); got != "" {
-			h.Errorf("the instance is still there, and %s", got)
+			h.Errorf("the instance is still listed as %s, want it removed", got)
 		}
 		if warnings := strings.Count(string(must(os.ReadFile(p.stderr))), "failed to announce"); warnings != 1 {
 			h.Errorf("got %d warnings, want 1", warnings)
@@ -96,7 +96,7 @@ func TestOptionalAnnouncementWithARunningAgent(t *testing.T) {
 		})
 		h.drive("announce", "optional").expect("announced")
 		if got := h.health(); got != "passing" {
-			h.Errorf("the call returned while the instance's health was %q", got)
+			h.Errorf("the call returned while the instance's health was %q, want passing", got)
 		}
 		full.Store(true)
 		h.drive("announce", "optional").expect("error Unavailable too-many-streams")

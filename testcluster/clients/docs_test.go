@@ -109,7 +109,7 @@ func TestInstall(t *testing.T) {
 				cmd := exec.Command("sh", "-ec", clone+way.script, testenv.ModuleRoot())
 				cmd.Dir = h.dir
 				if out, err := cmd.CombinedOutput(); err != nil {
-					h.Fatalf("%v\n%s", err, out)
+					h.Fatalf("the installation command failed: %v\n%s", err, out)
 				}
 				h.runDocs(map[string]string{"python": "/usr/bin/python3", "node": "node"}[h.language])
 			})

@@ -33,7 +33,7 @@ func (h *host) buildGoPage() string {
 	args = append(args, h.write("main.go", fmt.Sprintf(dispatcher, strings.Join(entries, ", "))))
 	out, err := exec.Command("go", args...).CombinedOutput()
 	if err != nil {
-		h.Fatalf("%v\n%s", err, out)
+		h.Fatalf("the go command failed: %v\n%s", err, out)
 	}
 	return binary
 }

@@ -96,7 +96,7 @@ func (h *host) await(what string, ok func() bool) {
 	h.Helper()
 	for end := time.Now().Add(patience); !ok(); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(end) {
-			h.Fatal("never: ", what)
+			h.Fatal("timed out waiting until: ", what)
 		}
 	}
 }
@@ -199,7 +199,7 @@ func (p *process) expect(patterns ...string) (line string) {
 		text, err := p.lines.ReadString('\n')
 		line = strings.TrimSpace(text)
 		if !regexp.MustCompile("^(" + pattern + ")$").MatchString(line) {
-			p.t.Fatalf("got %q, %v; want %s", line, err, pattern)
+			p.t.Fatalf("the process printed %q, %v; want a match for %s", line, err, pattern)
 		}
 	}
 	return line

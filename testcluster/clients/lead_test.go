@@ -10,7 +10,7 @@ import (
 )
 
 func (h *host) forceRelease(name string) {
-	h.await("the agent listens", func() bool { return h.redis.Listeners() == 1 })
+	h.await("the agent has subscribed to Redis", func() bool { return h.redis.Listeners() == 1 })
 	must(h.client.ForceRelease(h.Context(), name))
 }
 

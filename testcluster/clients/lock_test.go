@@ -22,7 +22,7 @@ func TestQueue(t *testing.T) {
 		const name, lastFence = "../a b/ü?", 1 << 53
 		first := h.drive("lock", name, forMinute, noLimit, exclusive)
 		if fence := first.acquired(); fence != h.lock(name).Fence {
-			h.Errorf("got the fence %d of %+v", fence, h.lock(name))
+			h.Errorf("the client reports the fence %d, want the fence of %+v", fence, h.lock(name))
 		}
 		h.drive("lock", name, forMinute, "100", exclusive).expect("error LockTimeout lock-held")
 		h.awaitWaiters(name, 0)
@@ -38,11 +38,11 @@ func TestQueue(t *testing.T) {
 		h.tellRedis("SET", "peer:{"+name+"}:f", fmt.Sprint(uint64(lastFence)*128))
 		first.end(syscall.SIGKILL)
 		if fence := next.acquired(); fence < lastFence || fence != h.lock(name).Fence {
-			h.Errorf("got the fence %d of %+v", fence, h.lock(name))
+			h.Errorf("the client reports the fence %d, want the fence of %+v", fence, h.lock(name))
 		}
 		next.release()
 		if lock := h.lock(name); lock.Holder != nil {
-			h.Errorf("after the release: %+v", lock)
+			h.Errorf("lock after the release = %+v, want no holder", lock)
 		}
 		next.exits()
 	})
@@ -106,7 +106,7 @@ func TestGrantExpiresBeforeItIsRead(t *testing.T) {
 		h.awaitWaiters("demo", 1)
 		check(h.client.Release(h.Context(), last))
 		if fence := p.acquired(); fence <= last.Fence {
-			h.Errorf("got the fence %d after %d", fence, last.Fence)
+			h.Errorf("got the fence %d after %d, want a higher fence", fence, last.Fence)
 		}
 		p.release()
 	})
@@ -116,7 +116,7 @@ func TestBatchOfLocks(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		h.drive("batch", "300").expect("300 held")
 		if left := h.tellRedis("KEYS", "peer:{order/*}"); left != "" {
-			h.Errorf("not released: %s", left)
+			h.Errorf("these locks were not released: %s", left)
 		}
 	})
 }
@@ -170,7 +170,7 @@ func TestAgentRestarts(t *testing.T) {
 			time.Sleep(ttl / 2)
 		}
 		if lock := h.lock("demo"); lock.Holder == nil || lock.Fence != fence {
-			h.Errorf("got %+v, want it held with the fence %d", lock, fence)
+			h.Errorf("lock = %+v, want it held with the fence %d", lock, fence)
 		}
 		p.release()
 		waiter.acquired()
@@ -183,7 +183,7 @@ func TestAbandonedLockStaysUntilTheExit(t *testing.T) {
 		fence := p.acquired()
 		time.Sleep(time.Second)
 		if lock := h.lock("demo"); lock.Holder == nil || lock.Fence != fence {
-			h.Errorf("after a garbage collection: %+v", lock)
+			h.Errorf("the lock after a garbage collection: %+v, want it still held with the same fence", lock)
 		}
 		p.exits()
 		h.await("the lock is free", func() bool { return h.lock("demo").Holder == nil })
@@ -207,7 +207,7 @@ func TestForkedChild(t *testing.T) {
 		fence := parent.acquired()
 		parent.expect("child False True True", lockLost)
 		if lock := h.lock("demo"); lock.Holder == nil || lock.Fence != fence {
-			h.Errorf("after the child has left the block: %+v", lock)
+			h.Errorf("the lock after the child has left the block: %+v, want it still held with the same fence", lock)
 		}
 		parent.end(syscall.SIGKILL)
 		h.await("the lock is free while the child lives", func() bool { return h.lock("demo").Holder == nil })

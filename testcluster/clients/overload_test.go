@@ -23,7 +23,7 @@ func TestReleaseIsRepeatedAtTheConnectionLimit(t *testing.T) {
 		holder.acquired()
 		holder.release()
 		if lock := h.lock("demo"); lock.Holder != nil || releases.Load() != 2 {
-			h.Errorf("after %d releases: %+v", releases.Load(), lock)
+			h.Errorf("the lock after %d releases: %+v, want no holder after 2 releases", releases.Load(), lock)
 		}
 	})
 }

@@ -17,7 +17,7 @@ func TestForkWithoutHooks(t *testing.T) {
 		fence := p.acquired()
 		p.expect("parent's False", "shared 0", "own True", lockLost)
 		if lock := h.lock("demo"); lock.Holder == nil || lock.Fence != fence {
-			h.Errorf("after the child has left the block: %+v", lock)
+			h.Errorf("the lock after the child has left the block: %+v, want it still held with the same fence", lock)
 		}
 	})
 }

@@ -27,7 +27,7 @@ func TestCancellingAllTasksEndsAnAnnouncementInOrder(t *testing.T) {
 	inEach(t, asyncio, func(h *host) {
 		h.drive("cancel-all").expect("aborted")
 		if got := h.health(); got != "" {
-			h.Errorf("the instance is still there, and %s", got)
+			h.Errorf("the instance is still listed as %s, want it removed", got)
 		}
 	})
 }

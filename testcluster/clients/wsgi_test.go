@@ -94,7 +94,7 @@ func (h *host) checkWSGIApp(addr string) {
 	h.getConcurrently("http://"+addr+"/slow", 2)
 	h.getConcurrently("http://"+addr+"/count", 40)
 	if got := string(must(os.ReadFile(h.path("counter")))); got != "40" {
-		h.Errorf("40 requests counted to %s", got)
+		h.Errorf("the counter is %s after 40 requests, want 40", got)
 	}
 	if got := h.health(); got != "passing" {
 		h.Errorf("got the health %q, want one passing instance", got)
@@ -113,7 +113,7 @@ func (h *host) getConcurrently(url string, count int) {
 			}
 			defer response.Body.Close()
 			if response.StatusCode != http.StatusOK {
-				h.Errorf("%s: %s", url, response.Status)
+				h.Errorf("GET %s = %s, want 200", url, response.Status)
 			}
 		})
 	}

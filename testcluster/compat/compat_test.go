@@ -177,7 +177,7 @@ func TestCompare(t *testing.T) {
 		{"repaired", "v1 cli flag a: removed\n", was, "not a break, so remove it from testdata/accepted.txt: v1 cli flag a: removed"},
 	} {
 		if got := strings.Join(compare(c.accepted, "v1 cli ", was.lostIn(c.now)), "\n"); got != c.want {
-			t.Errorf("%s: got %q, want %q", c.name, got, c.want)
+			t.Errorf("%s: compare = %q, want %q", c.name, got, c.want)
 		}
 	}
 }

@@ -39,6 +39,6 @@ func TestHistoryOfVersion1(t *testing.T) {
 		fmt.Fprintf(&got, "summary %s %s %s %d\n", s.Name, s.Kind, s.LastSuccess, s.OwnerChanges)
 	}
 	if want := readFile(t, "testdata/history-v1/read.txt"); got.String() != want {
-		t.Errorf("got\n%swant\n%s", &got, want)
+		t.Errorf("the history reads as\n%swant\n%s", &got, want)
 	}
 }

@@ -147,7 +147,7 @@ func TestLastReleaseDifferencesFormat(t *testing.T) {
 		{edit{"g", "d", ""}, 10, []string{"C"}},
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("got %#v, %v, want %#v", got, err, want)
+		t.Errorf("parseDifferences = %#v, %v, want %#v", got, err, want)
 	}
 	for name, text := range map[string]string{
 		"another kind": "improved: why\ntest: A\nfile: f\n- a\n",
@@ -158,7 +158,7 @@ func TestLastReleaseDifferencesFormat(t *testing.T) {
 		"unknown line": "wording: why\ntest: A\nfile: f\n- a\n+b\n",
 	} {
 		if _, err := parseDifferences(text); err == nil {
-			t.Errorf("%s: got no error", name)
+			t.Errorf("%s: parseDifferences succeeded, want an error", name)
 		}
 	}
 }

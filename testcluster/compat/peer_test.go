@@ -57,7 +57,7 @@ func (p peer) must(t *testing.T, env []string, args ...string) string {
 	t.Helper()
 	r := p.run(t, env, args...)
 	if r.code != 0 {
-		t.Fatalf("peer %s: exit code %d\n%s", strings.Join(args, " "), r.code, r.stderr)
+		t.Fatalf("peer %s: exit status %d, want 0\n%s", strings.Join(args, " "), r.code, r.stderr)
 	}
 	return r.stdout
 }
@@ -184,7 +184,7 @@ func (a *agent) askAt(network, addr, request string) answer {
 func (a *agent) await(request string) (got answer) {
 	a.t.Helper()
 	if !eventually(func() bool { got = a.ask(request); return got.status/100 == 2 }) {
-		a.t.Fatalf("%s: %d %s", request, got.status, got.text)
+		a.t.Fatalf("%s = %d %s, want a 2xx status", request, got.status, got.text)
 	}
 	return got
 }

@@ -79,7 +79,7 @@ func recordVersion2(t *testing.T, a *agent, dir string) {
 		`"method":"HEAD","header":{"X-Key":["` + storedHeader + `"]},"disable_redirects":true,"tls_server_name":"shop.example"}}`)
 	for _, path := range []string{"service/maintenance/api-1?enable=true&reason=deploy", "check/pass/service:api-1:2", "check/warn/alive?note=slow"} {
 		if got := a.askConsul("PUT /v1/agent/" + path); got.status != 200 {
-			t.Fatalf("%s: %d %s", path, got.status, got.text)
+			t.Fatalf("PUT %s = %d %s, want 200", path, got.status, got.text)
 		}
 	}
 	if !eventually(func() bool {

@@ -144,11 +144,11 @@ func TestDatagramLatency(t *testing.T) {
 		buf := make([]byte, 2)
 		n, addr, err := to.ReadFrom(buf)
 		if err != nil || string(buf[:n]) != "on" || addr.String() != "10.0.0.1:7" {
-			t.Errorf("got %q from %v, %v", buf[:n], addr, err)
+			t.Errorf("ReadFrom = %q from %v, %v, want \"on\" from 10.0.0.1:7", buf[:n], addr, err)
 		}
 		wantElapsed(t, start, 3*ms)
 		if _, ok := addr.(*net.UDPAddr); !ok {
-			t.Errorf("the sender is a %T", addr)
+			t.Errorf("the sender is a %T, want *net.UDPAddr", addr)
 		}
 	})
 }
@@ -177,10 +177,10 @@ func TestDatagramJitterAndLossFollowTheSeed(t *testing.T) {
 	}
 	first := run(1, false)
 	if n := len(first); n < 640 || n > 760 {
-		t.Errorf("with 30 %% loss %d of 1000 arrived", n)
+		t.Errorf("with 30 %% loss %d of 1000 arrived, want 640 to 760", n)
 	}
 	if !slices.Equal(first, run(1, true)) {
-		t.Error("what others send changes what this pair loses")
+		t.Error("unrelated traffic changed which datagrams this pair loses")
 	}
 	if slices.Equal(first, run(2, false)) {
 		t.Error("another seed loses the same packets")
@@ -200,7 +200,7 @@ func TestDatagramQueueIsBounded(t *testing.T) {
 			t.Errorf("an unread socket kept %d datagrams of 64 KiB, want 32", n)
 		}
 		if _, err := from.WriteTo(make([]byte, 65508), to.LocalAddr()); !errors.Is(err, syscall.EMSGSIZE) {
-			t.Errorf("65508 bytes: %v", err)
+			t.Errorf("WriteTo of 65508 bytes = %v, want EMSGSIZE", err)
 		}
 	})
 }
@@ -235,7 +235,7 @@ func TestAddresses(t *testing.T) {
 	}
 	again.Close()
 	if _, err := again.Accept(); !errors.Is(err, net.ErrClosed) {
-		t.Errorf("accept on a closed listener: %v", err)
+		t.Errorf("accept on a closed listener: %v, want ErrClosed", err)
 	}
 }
 
@@ -256,10 +256,10 @@ func TestLoopbackBelongsToTheHost(t *testing.T) {
 		defer c.Close()
 		wantElapsed(t, start, 0)
 		if _, err := b.DialContext(t.Context(), "tcp", "127.0.0.1:80"); !errors.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("another host's loopback: %v", err)
+			t.Errorf("dialling another host's loopback: %v, want ECONNREFUSED", err)
 		}
 		if _, err := a.DialContext(t.Context(), "tcp", "example.org:80"); err == nil {
-			t.Error("dialled a name")
+			t.Error("dialling an unknown host name succeeded, want an error")
 		}
 	})
 }
@@ -276,15 +276,15 @@ func TestStream(t *testing.T) {
 		}()
 		got, err := io.ReadAll(server)
 		if err != nil || len(got) != 70000 || !strings.HasSuffix(string(got), "009999\n") {
-			t.Fatalf("read %d bytes, %v", len(got), err)
+			t.Fatalf("read %d bytes, %v, want 70000 bytes in order", len(got), err)
 		}
 		write(t, server, "half-closed only")
 		server.Close()
 		if got, err := io.ReadAll(client); string(got) != "half-closed only" || err != nil {
-			t.Errorf("after CloseWrite: %q, %v", got, err)
+			t.Errorf("ReadAll after CloseWrite: %q, %v, want \"half-closed only\"", got, err)
 		}
 		if _, err := client.Write([]byte("x")); !errors.Is(err, syscall.EPIPE) {
-			t.Errorf("write after CloseWrite: %v", err)
+			t.Errorf("write after CloseWrite: %v, want EPIPE", err)
 		}
 	})
 }
@@ -330,15 +330,15 @@ func TestDial(t *testing.T) {
 				start := time.Now()
 				c, err := a.Dial(ctx, addr)
 				if !errors.Is(err, tt.want) {
-					t.Errorf("got %v, want %v", err, tt.want)
+					t.Errorf("Dial = %v, want %v", err, tt.want)
 				}
 				wantElapsed(t, start, tt.took)
 				var op *net.OpError
 				if err != nil && !errors.As(err, &op) {
-					t.Errorf("%T is no *net.OpError", err)
+					t.Errorf("Dial's error is a %T, want *net.OpError", err)
 				}
 				if tt.want == context.DeadlineExceeded && (op == nil || !op.Timeout()) {
-					t.Errorf("%v is no time-out", err)
+					t.Errorf("Dial = %v, want a timeout", err)
 				}
 				if c != nil {
 					c.Close()
@@ -354,7 +354,7 @@ func TestDial(t *testing.T) {
 			start := time.Now()
 			_, err := a.Dial(t.Context(), at(b, 1))
 			if !errors.Is(err, syscall.ETIMEDOUT) {
-				t.Errorf("got %v, want ETIMEDOUT", err)
+				t.Errorf("Dial = %v, want ETIMEDOUT", err)
 			}
 			wantElapsed(t, start, 127*time.Second)
 		})
@@ -375,13 +375,13 @@ func TestCrash(t *testing.T) {
 		start := time.Now()
 		b.Crash()
 		if _, err := readB.Read(make([]byte, 1)); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("a dead process read: %v", err)
+			t.Errorf("Read after the crash = %v, want ErrClosed", err)
 		}
 		if _, err := l.Accept(); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("a dead process accepted: %v", err)
+			t.Errorf("Accept after the crash = %v, want ErrClosed", err)
 		}
 		if _, err := b.Listen(at(b, 0)); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("a dead process listened: %v", err)
+			t.Errorf("Listen after the crash = %v, want ErrClosed", err)
 		}
 		wantRead(t, read, "last words")
 		if _, err := read.Read(make([]byte, 1)); err != io.EOF {
@@ -397,7 +397,7 @@ func TestCrash(t *testing.T) {
 		write(t, read, "anybody?")
 		time.Sleep(10 * ms)
 		if _, err := read.Write([]byte("x")); !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("second write to the dead: %v, want ECONNRESET", err)
+			t.Errorf("second write to the crashed host = %v, want ECONNRESET", err)
 		}
 
 		b.Restart()
@@ -422,7 +422,7 @@ func TestPowerOff(t *testing.T) {
 		write(t, c, "hello?")
 		c.SetReadDeadline(time.Now().Add(10 * time.Second))
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, os.ErrDeadlineExceeded) {
-			t.Errorf("read from a dark host: %v, want a time-out", err)
+			t.Errorf("read from a powered-off host = %v, want a timeout", err)
 		}
 		c.SetReadDeadline(time.Time{})
 
@@ -456,7 +456,7 @@ func TestStreamAcrossACut(t *testing.T) {
 			t.Errorf("after all retries: %v, want ETIMEDOUT", err)
 		}
 		if got := time.Since(start); got < 13*time.Minute || got > 16*time.Minute {
-			t.Errorf("gave up after %v, Linux does after 15 min", got)
+			t.Errorf("the stream timed out after %v, want about 15 minutes as on Linux", got)
 		}
 	})
 }
@@ -480,7 +480,7 @@ func TestStreamLoss(t *testing.T) {
 		}
 		// Each segment waits 200 ms · (0.3 + 2·0.09 + 4·0.027 + …) = 150 ms on average.
 		if got := time.Since(start); got < 5*time.Second || got > 40*time.Second {
-			t.Errorf("100 segments at 30 %% loss took %v", got)
+			t.Errorf("100 segments at 30 %% loss took %v, want 5s to 40s", got)
 		}
 	})
 }
@@ -524,7 +524,7 @@ func TestResetStreams(t *testing.T) {
 		a.ResetStreams()
 		for _, end := range []net.Conn{c, s} {
 			if _, err := end.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-				t.Errorf("got %v, want ECONNRESET", err)
+				t.Errorf("Read = %v, want ECONNRESET", err)
 			}
 		}
 		if a.Streams() != 0 || b.Streams() != 0 {
@@ -598,7 +598,7 @@ func TestPause(t *testing.T) {
 			t.Errorf("a stopped process sent %q", s)
 		}
 		if len(got) > 0 {
-			t.Errorf("a stopped process went on: %v", got)
+			t.Errorf("a paused process completed the operations %v, want none", got)
 		}
 		time.Sleep(5*time.Second - time.Since(start))
 		b.Resume()
@@ -610,7 +610,7 @@ func TestPause(t *testing.T) {
 			}
 		}
 		if len(got) != 4 {
-			t.Errorf("got %v, want four things", got)
+			t.Errorf("completed operations = %v, want four", got)
 		}
 	})
 }
@@ -623,7 +623,7 @@ func TestPausedKernelKeepsABoundedAmount(t *testing.T) {
 		client.SetWriteDeadline(time.Now().Add(time.Second))
 		n, err := client.Write(make([]byte, 1<<20))
 		if !errors.Is(err, os.ErrDeadlineExceeded) || n < 64<<10 || n > 256<<10 {
-			t.Errorf("a stopped reader took %d bytes, %v", n, err)
+			t.Errorf("writing to a paused reader = %d bytes, %v, want 64 to 256 KiB and a timeout", n, err)
 		}
 		b.Resume()
 		go client.Close()
@@ -674,7 +674,7 @@ func TestHTTP(t *testing.T) {
 		body, _ := io.ReadAll(resp.Body)
 		resp.Body.Close()
 		if !strings.HasPrefix(string(body), "hello 10.0.0.1:") {
-			t.Errorf("got %q", body)
+			t.Errorf("response body = %q, want hello and the client's address", body)
 		}
 
 		// A client that never finishes its header is disconnected.

@@ -353,7 +353,7 @@ func TestArrowsBite(t *testing.T) {
 			}
 		}
 		if s := strings.Join(got, ", "); s != c.want {
-			t.Errorf("%s imports %s: got %q broken, want %q", c.file, c.pkg, s, c.want)
+			t.Errorf("%s imports %s: violated rules = %q, want %q", c.file, c.pkg, s, c.want)
 		}
 	}
 }
@@ -367,7 +367,7 @@ var timeValues = []string{"Duration", "Nanosecond", "Microsecond", "Millisecond"
 func TestCoreIsPure(t *testing.T) {
 	files, err := filepath.Glob("cluster/internal/core/*.go")
 	if err != nil || len(files) < 5 {
-		t.Fatalf("got %d files, %v", len(files), err)
+		t.Fatalf("found %d files in the core package (error %v), want at least 5", len(files), err)
 	}
 	for _, name := range files {
 		if strings.HasSuffix(name, "_test.go") {
@@ -397,7 +397,7 @@ func TestImpureBites(t *testing.T) {
 		got := strings.Join(findImpurities(t, "x.go", "package core\nimport \"time\"\n"+c.body), ", ")
 		unexpected := c.want == "" && got != ""
 		if unexpected || !strings.Contains(got, c.want) {
-			t.Errorf("%s: got %q, want %q", c.body, got, c.want)
+			t.Errorf("%s: impurities = %q, want %q", c.body, got, c.want)
 		}
 	}
 }
@@ -493,7 +493,7 @@ func TestNamedTestsExist(t *testing.T) {
 		}
 		names := regexp.MustCompile(`\bTest[A-Z]\w+`).FindAllString(string(text), -1)
 		if len(names) < 10 {
-			t.Errorf("%s names %d tests", doc, len(names))
+			t.Errorf("%s names %d tests, want at least 10", doc, len(names))
 		}
 		for _, name := range names {
 			if !strings.Contains(all.String(), "func "+name+"(") {

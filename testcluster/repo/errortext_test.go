@@ -40,7 +40,7 @@ func TestNoCodeMatchesErrorText(t *testing.T) {
 		`if said != err.Error() {`:                       false,
 	} {
 		if searchesErrorText.MatchString(line) != want {
-			t.Errorf("%s: want a match: %v", line, want)
+			t.Errorf("the pattern misjudges %s, want match = %v", line, want)
 		}
 	}
 	err := filepath.WalkDir(".", func(file string, _ fs.DirEntry, err error) error {

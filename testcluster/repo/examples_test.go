@@ -49,7 +49,7 @@ func TestExamplesShowEveryFunction(t *testing.T) {
 	for _, dir := range publicPackages {
 		files, err := filepath.Glob(filepath.Join(dir, "*.go"))
 		if err != nil || len(files) == 0 {
-			t.Fatalf("%s: %d files, %v", dir, len(files), err)
+			t.Fatalf("%s: %d files, %v, want some Go files", dir, len(files), err)
 		}
 		shown := map[string]bool{}
 		funcs := map[string]string{}

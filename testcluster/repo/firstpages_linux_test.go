@@ -113,7 +113,7 @@ func follow(t *testing.T, lan *lan, s step) string {
 	output := machine.run(t, s.input)
 	fmt.Printf("%s$ %s\n%s", s.machine, s.input, output)
 	if s.checked && stableOutput(output) != stableOutput(s.output) {
-		t.Fatalf("the page shows\n%s", s.output)
+		t.Fatalf("the output above differs from the page, which shows\n%s", s.output)
 	}
 
 	switch {

@@ -64,7 +64,7 @@ func checkTasks(t *testing.T, output string) {
 	const tasksPerRun = 6
 	lines := strings.Split(strings.TrimSpace(output), "\n")
 	if len(lines) != len(hostNames)*runsPerHost*tasksPerRun {
-		t.Fatalf("got %d lines:\n%s", len(lines), output)
+		t.Fatalf("got %d lines, want one for each task:\n%s", len(lines), output)
 	}
 	firstPicks := map[string]int{}
 	for run := range slices.Chunk(lines, tasksPerRun) {

@@ -202,7 +202,7 @@ func (m *machine) awaitFor(t *testing.T, limit time.Duration, condition string) 
 		}
 		if time.Now().After(end) {
 			log, _ := m.try(t, "cat peer.log")
-			t.Fatalf("never true on %s: %s\n%s%s", filepath.Base(m.home), condition, output, log)
+			t.Fatalf("timed out on %s waiting for: %s\n%s%s", filepath.Base(m.home), condition, output, log)
 		}
 	}
 }

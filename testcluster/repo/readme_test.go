@@ -76,7 +76,7 @@ func TestManualIndexLinksToEachPage(t *testing.T) {
 	links := linkedFiles(t, "cmd/peer/manual/README.md")
 	pages, err := filepath.Glob("cmd/peer/manual/[a-z]*.md")
 	if err != nil || len(pages) == 0 {
-		t.Fatalf("got %d pages, %v", len(pages), err)
+		t.Fatalf("got %d pages, %v, want at least one", len(pages), err)
 	}
 	for _, page := range pages {
 		if !slices.Contains(links, page) {

@@ -30,11 +30,11 @@ math.Float64frombits(0x3ff8000000000000)
 		uint16(math.MaxUint16), uint64(math.MaxUint64), math.Inf(-1), 1.5,
 	}
 	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("got %#v, %v\nwant %#v", got, err, want)
+		t.Errorf("parseInput = %#v, %v\nwant %#v", got, err, want)
 	}
 	for _, bad := range []string{`string("a")`, header + `string("a)`, header + "uint16(65536)", header + "complex128(1)"} {
 		if got, err := parseInput(bad); err == nil {
-			t.Errorf("%q: got %#v, want an error", bad, got)
+			t.Errorf("%q: parseInput = %#v, want an error", bad, got)
 		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 func Eventually(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	if !Poll(20*time.Second, 5*time.Millisecond, ok) {
-		t.Fatalf("never: %s", what)
+		t.Fatalf("timed out waiting until: %s", what)
 	}
 }
 

@@ -44,7 +44,7 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 			return err
 		}
 		if got := c.Get(ctx, "key").Val(); got != want {
-			t.Errorf("got %q, want %q", got, want)
+			t.Errorf("GET = %q, want %q", got, want)
 		}
 		return nil
 	}
@@ -57,7 +57,7 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 			}
 		}
 		if err := set(when); err != nil {
-			t.Fatalf("%s: %v", when, err)
+			t.Fatalf("%s: SET failed: %v", when, err)
 		}
 	}
 	var timeout net.Error
@@ -68,7 +68,7 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 	}
 	time.Sleep(100 * time.Millisecond)
 	if got := c.Exists(ctx, "gone").Val(); got != 0 {
-		t.Error("a key outlived its time")
+		t.Error("a key still exists after its TTL")
 	}
 
 	r.Stall()
@@ -95,18 +95,18 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 	}
 	pong := make([]byte, len("+PONG\r\n"))
 	if _, err := io.ReadFull(old, pong); err != nil || string(pong) != "+PONG\r\n" {
-		t.Fatalf("PING: got %q, %v", pong, err)
+		t.Fatalf("PING: got %q, %v, want PONG", pong, err)
 	}
 	r.Reset()
 	if _, err := old.Read(make([]byte, 1)); !neterr.Reset(err) {
-		t.Errorf("reset: the old stream reads %v", err)
+		t.Errorf("Read on the old connection = %v, want a reset", err)
 	}
 	works("after a reset")
 
 	r.Cut()
 	for err := set("cut"); !neterr.Refused(err); err = set("cut") {
 		if !neterr.Reset(err) && !errors.Is(err, io.EOF) {
-			t.Fatalf("cut: %v", err)
+			t.Fatalf("SET while Redis is cut off = %v, want a refusal, a reset or EOF", err)
 		}
 	}
 	r.Heal()
@@ -117,7 +117,7 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 	for range 20 { // a busy machine delays some pings
 		start := time.Now()
 		if err := c.Ping(ctx).Err(); err != nil {
-			t.Errorf("slow by 100 ms: %v", err)
+			t.Errorf("PING with a delay of 100 ms failed: %v", err)
 		}
 		quickest = min(quickest, time.Since(start))
 		if quickest < 250*time.Millisecond {
@@ -125,7 +125,7 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 		}
 	}
 	if quickest < 100*time.Millisecond || quickest > 250*time.Millisecond {
-		t.Errorf("slow by 100 ms: %v", quickest)
+		t.Errorf("the quickest PING with a delay of 100 ms took %v, want 100 to 250 ms", quickest)
 	}
 	r.Heal()
 	works("after being slow")
@@ -133,12 +133,12 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 	r.Kill()
 	for err := set("killed"); !neterr.Refused(err); err = set("killed") {
 		if !neterr.Reset(err) && !errors.Is(err, io.EOF) {
-			t.Fatalf("killed: %v", err)
+			t.Fatalf("SET after Redis was killed = %v, want a refusal, a reset or EOF", err)
 		}
 	}
 	r.RestartEmpty()
 	if got, err := c.Exists(ctx, "key").Result(); err != nil || got != 0 {
-		t.Errorf("restarted empty: %d keys, %v", got, err)
+		t.Errorf("EXISTS after an empty restart = %d, %v, want 0", got, err)
 	}
 	works("after a restart")
 }
@@ -172,7 +172,7 @@ func TestRedisServerArguments(t *testing.T) {
 	r := testredis.Start(t, "--requirepass", "secret")
 	c := redisClient(t, r.Addr(), realDial, 10*time.Second)
 	if err := c.Ping(t.Context()).Err(); err == nil {
-		t.Error("no password was asked for")
+		t.Error("PING without a password succeeded, want an error")
 	}
 }
 
@@ -197,12 +197,12 @@ func TestSimulatedRedisBuffersReplies(t *testing.T) {
 		}
 		time.Sleep(time.Second)
 		if err := redisClient(t, r.Addr(), a.DialContext, time.Second).Set(t.Context(), "key", "value", 0).Err(); err != nil {
-			t.Errorf("beside a client that does not read: %v", err)
+			t.Errorf("SET failed while another client does not read: %v", err)
 		}
 		want := fmt.Sprintf("$%d\r\n%s\r\n", len(value), value)
 		got := make([]byte, len(want))
 		if _, err := io.ReadFull(slowReader, got); err != nil || string(got) != want {
-			t.Errorf("the buffered reply is not whole: %v", err)
+			t.Errorf("the buffered reply is incomplete: %v", err)
 		}
 	})
 }

@@ -24,7 +24,7 @@ func TestRemoved(t *testing.T) {
 		{"serf", serfAgent{}, "", "serf: EventMemberJoin: a 10.78.0.1\nserf: EventMemberFailed: b 10.79.0.2\n", []string{"b"}},
 	} {
 		if got := removed(c.product, c.counted+c.rest, len(c.counted)); !slices.Equal(got, c.want) {
-			t.Errorf("%s: got %v, want %v", c.name, got, c.want)
+			t.Errorf("%s: removed = %v, want %v", c.name, got, c.want)
 		}
 	}
 }
@@ -35,9 +35,9 @@ func TestSNMPCounter(t *testing.T) {
 		"Udp: InDatagrams OutDatagrams", "Udp: 3 4",
 	}, "\n")
 	if got, err := snmpCounter(snmp, "Udp:", "OutDatagrams"); got != 4 || err != nil {
-		t.Errorf("got %d, %v, want 4", got, err)
+		t.Errorf("snmpCounter = %d, %v, want 4", got, err)
 	}
 	if got, err := snmpCounter(snmp, "Udp:", "NoPorts"); err == nil {
-		t.Errorf("got %d for a counter that is not there", got)
+		t.Errorf("snmpCounter of a missing counter = %d, want an error", got)
 	}
 }

@@ -57,7 +57,7 @@ func TestRatios(t *testing.T) {
 		{ms(8), nil, "–"},
 	} {
 		if got := ratio(millis, c.ours, c.serf); got != c.want {
-			t.Errorf("%v beside %v: got %q, want %q", c.serf, c.ours, got, c.want)
+			t.Errorf("%v beside %v: ratio = %q, want %q", c.serf, c.ours, got, c.want)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestRowsHaveScenarios(t *testing.T) {
 	for _, s := range scenarios {
 		yielded = append(yielded, s.rows...)
 		if s.name != "nothing" && (s.perRun < 1 || s.limit <= 0 || s.run == nil) {
-			t.Errorf("scenario %s is half made: %+v", s.name, s)
+			t.Errorf("scenario %s lacks perRun, limit or run: %+v", s.name, s)
 		}
 	}
 	var ids []string

@@ -53,7 +53,7 @@ func TestWorkerIsAlone(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, want := strings.Join(notes, "; "), "pid 1, 1 interfaces"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("the worker's notes = %q, want %q", got, want)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestNothingIsLeft(t *testing.T) {
 		t.Skipf("NOT TESTED: this user may not make namespaces here: %v", err)
 	}
 	if !errors.Is(err, context.Canceled) {
-		t.Fatalf("got %v, want it cancelled", err)
+		t.Fatalf("the worker's error = %v, want it cancelled", err)
 	}
 	if n := holders(t, file); n != 0 {
 		t.Errorf("%d processes still hold %s open", n, file)
@@ -157,6 +157,6 @@ func TestCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, want := strings.Join(notes, ", "), "reached, silent, reached"; got != want {
-		t.Errorf("got %q, want %q", got, want)
+		t.Errorf("the worker's notes = %q, want %q", got, want)
 	}
 }

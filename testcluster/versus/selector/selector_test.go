@@ -18,12 +18,12 @@ func TestTakers(t *testing.T) {
 				for range 300 {
 					p := k.next()
 					if !slices.Contains(peers, p) {
-						t.Fatalf("got %q of %v", p, peers)
+						t.Fatalf("next() = %q, want one of %v", p, peers)
 					}
 					seen[p] = true
 				}
 				if len(seen) != len(peers) {
-					t.Errorf("got %v of %v", seen, peers)
+					t.Errorf("picked %v, want all of %v", seen, peers)
 				}
 			}
 		})
@@ -33,7 +33,7 @@ func TestTakers(t *testing.T) {
 // The churn measurement detects a balancer that restarts its rotation at each change.
 func TestQualityTells(t *testing.T) {
 	if q := churn(&resetting{}, 100, 5000); q.spread < 2 {
-		t.Errorf("one that begins anew looks even: %+v", q)
+		t.Errorf("churn of a balancer that restarts its rotation = %+v, want a spread of at least 2", q)
 	}
 }
 
