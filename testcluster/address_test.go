@@ -37,7 +37,7 @@ func awaitAliveAtAddr(w *World, by []*Node, n *Node, within time.Duration) time.
 
 // When a host's address changes, as with DHCP, every member sees its agent at the new address
 // without a restart.
-func TestAddressChangesWhileRunning(t *testing.T) {
+func TestAddressChangeIsSeenWithoutARestart(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		moved := w.Start(Spec{Name: "moved", Join: []string{nodes[0].Addr()}, Bind: anyAddress})
@@ -66,7 +66,7 @@ func TestAddressChangesWhileRunning(t *testing.T) {
 
 // An interface stays down until the others declare its host failed. The host rejoins when the
 // interface comes back up.
-func TestInterfaceDown(t *testing.T) {
+func TestHostRejoinsWhenItsInterfaceReturns(t *testing.T) {
 	slow.Full(t)
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(4)
@@ -89,7 +89,7 @@ func TestInterfaceDown(t *testing.T) {
 
 // An agent starts before its host has an address, and joins once it gets one. The others never see
 // it at a loopback or unspecified address.
-func TestStartBeforeTheAddress(t *testing.T) {
+func TestAgentJoinsOnceItsHostHasAnAddress(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		early := w.Start(Spec{Name: "early", Join: []string{nodes[0].Addr()}, Bind: anyAddress})
@@ -120,7 +120,7 @@ func TestStartBeforeTheAddress(t *testing.T) {
 
 // A peer that advertises an unreachable address warns about it. The others consistently show it as
 // unreachable.
-func TestAdvertisedAddressNobodyReaches(t *testing.T) {
+func TestUnreachableAdvertisedAddressIsReported(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(4)
 		w.Whole(nodes, 5*time.Second)

@@ -10,7 +10,7 @@ import (
 
 // The seed is not on the default route's network, and its name resolves only after the agent has
 // started. The seed must never see the address that the agent initially guessed.
-func TestSeedNameOnSecondNetwork(t *testing.T) {
+func TestSeedOnSecondNetworkNeverSeesGuessedAddress(t *testing.T) {
 	slow.Test(t)
 	runInWorlds(t, func(w *World) {
 		seed := w.Start(Spec{Name: "seed"})

@@ -72,7 +72,7 @@ func wantAnswers(w *World, got map[string]api.Answer, want map[string]string) {
 	}
 }
 
-func TestAnswersOfHandlers(t *testing.T) {
+func TestEventSenderGetsEachHandlersAnswer(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		p := w.StartMany(7)
 		w.Whole(p, 5*time.Second)
@@ -110,7 +110,7 @@ func TestAnswersOfHandlers(t *testing.T) {
 	})
 }
 
-func TestAnswersOfMembersThatFail(t *testing.T) {
+func TestEventAnswersReportMembersThatFail(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		p := w.StartMany(7)
 		w.Whole(p, 5*time.Second)
@@ -148,7 +148,7 @@ func TestAnswersOfMembersThatFail(t *testing.T) {
 	})
 }
 
-func TestAnswersAreRefusedOrGivenUp(t *testing.T) {
+func TestEventWaitFailsOnBadRequestOrAgentStop(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		a := w.Start(Spec{Name: "a"})
 		b := w.Start(Spec{Name: "b", Join: []string{a.Addr()}, Tags: map[string]string{"role": "web"}})
@@ -203,7 +203,7 @@ func TestAnswersAreRefusedOrGivenUp(t *testing.T) {
 	})
 }
 
-func TestHundredHostsAnswer(t *testing.T) {
+func TestHundredHostsAnswerAnEventQuickly(t *testing.T) {
 	slow.Simulation(t)
 	testcluster.Virtual(t, func(w *World) {
 		p := w.StartMany(100)

@@ -56,7 +56,7 @@ func (c claimFixture) awaitLeader(want string, within time.Duration) {
 	})
 }
 
-func TestClaimWithoutTheLockLeadsNoTraffic(t *testing.T) {
+func TestLeaderClaimWithoutTheLockGetsNoTraffic(t *testing.T) {
 	for name, ahead := range map[string]uint64{"the same fence": 0, "a higher fence": 1} {
 		t.Run(name, func(t *testing.T) {
 			testcluster.Virtual(t, func(w *World) {

@@ -7,7 +7,7 @@ import (
 )
 
 // Tests that use the deprecated v0.3.0 names can still reach Redis over the simulated network.
-func TestDeprecatedNames(t *testing.T) {
+func TestDeprecatedNamesStillWork(t *testing.T) {
 	Bubble(t, func(t *testing.T) {
 		network := NewNet(1, Wire)
 		redis := StartEmbedded(t, network.Host("10.0.0.1"))

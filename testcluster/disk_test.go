@@ -31,7 +31,7 @@ func hasWarning(w *World, n *Node, text string) bool {
 	return false
 }
 
-func TestDiskFails(t *testing.T) {
+func TestAgentWarnsWhileItsDiskFails(t *testing.T) {
 	for _, fault := range []syscall.Errno{syscall.ENOSPC, syscall.EROFS} {
 		t.Run(fault.Error(), func(t *testing.T) {
 			runInWorlds(t, func(w *World) {
@@ -90,7 +90,7 @@ func smallDisk(w *World, size string) string {
 }
 
 // An agent that starts on a real, broken file system still joins, and warns about the fault.
-func TestRealDiskFails(t *testing.T) {
+func TestAgentJoinsAndWarnsOnABrokenDisk(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(2)
 		for i, tt := range []struct{ fault, want string }{
@@ -122,7 +122,7 @@ func TestRealDiskFails(t *testing.T) {
 
 // The member list is saved within two seconds, even on a slow disk. After a crash and a move to a
 // new address, the peer rejoins without a seed.
-func TestSlowDisk(t *testing.T) {
+func TestMemberListIsSavedOnASlowDisk(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		disk := new(memfs.FS)
 		disk.Delay(200 * ms)
@@ -146,7 +146,7 @@ type errString string
 
 func (e errString) Error() string { return string(e) }
 
-func TestSpoiledSnapshot(t *testing.T) {
+func TestCorruptSnapshotIsSetAside(t *testing.T) {
 	spoils := map[string]func([]byte) []byte{
 		"truncated":   func(b []byte) []byte { return b[:len(b)/2] },
 		"bit flipped": func(b []byte) []byte { b[len(b)/2] ^= 0x10; return b },
@@ -193,7 +193,7 @@ func keyFile(w *World, fill rune) string {
 	return path
 }
 
-func TestGossipKeys(t *testing.T) {
+func TestJoinNeedsTheRightGossipKey(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		right := keyFile(w, 'a')
 		wrong := keyFile(w, 'b')

@@ -13,57 +13,57 @@
 // prints measurements. More tests of locks are in lockclient/servertest. README.md has the results of
 // the long runs.
 //
-//	kill -9; three of ten at once           V L P  TestKilledPeerIsNeverHandedOutAgain, TestThreeOfTenKilledInOneInstant
-//	power off, cable cut                    V P    TestSilentPeer
+//	kill -9; three of ten at once           V L P  TestKilledPeerIsNeverSelectedAgain, TestSimultaneousCrashesAreDetected
+//	power off, cable cut                    V P    TestSilentPeerIsDeclaredUnreachable
 //	SIGSTOP for 2, 4.5 and 30 s, an hour    V p, P TestStoppedPeerComesBack, TestStoppedProcessComesBack
-//	the agent of an only instance restarts  V      TestGraceOfStoppedAgent, TestGraceOutlastsFirstRecord
+//	the agent of an only instance restarts  V      TestStoppedAgentsInstancesAreALastResort, TestGraceContinuesAfterAgentReturns
 //	repeated pauses of one host, or of all  V      TestDampedHostIsLastResort, TestSharedTroubleDampsNobody
 //	graceful leave                          V L P  TestGracefulLeave
-//	one joins 8, 32, 128; 50, 100 at once   V, V p TestOneJoinsManySeeIt, TestManyJoinAtOnce
+//	one joins 8, 32, 128; 50, 100 at once   V, V p TestJoinIsSeenByAllWithinASecond, TestManyJoinAtOnce
 //	8, 32, 72 (up to 1,000) members         V      TestScale in package cluster
-//	partition in halves, for up to a day    V P    TestHealedPartition, TestHealedCut
-//	full outage, a third change address     V L P  TestFullRestartWithoutSeeds
-//	the same, staggered                     V p    TestFullRestartStaggered
-//	seeds down at the start                 V L P  TestSeedsDownAtTheStart
-//	seeds down for long                     V      TestSeedsDownForLong
-//	same name elsewhere; one name twice     V P    TestSameNameOnANewAddress, TestTwoLivePeersWithOneName
-//	three members with one name             V L    TestThreeOfOneName
-//	a seed name resolves to all members     V P    TestSeedNameStandsForAll
-//	most addresses of a seed name are dead  V P    TestSeedNameWithDeadAddresses
-//	two clusters formed separately          V P    TestGrownApart
-//	all leave at once                       V L P  TestAllLeaveAtOnce
-//	address changed; start before it        P      TestAddressChangesWhileRunning, TestStartBeforeTheAddress
-//	an interface down for 20 s              P      TestInterfaceDown
-//	a switch fails repeatedly               V p    TestSwitchFailsAgain
-//	an unreachable advertised address       V P    TestAdvertisedAddressNobodyReaches
+//	partition in halves, for up to a day    V P    TestHealedPartitionConverges, TestShortPartitionHeals
+//	full outage, a third change address     V L P  TestFullRestartWithoutSeedsConverges
+//	the same, staggered                     V p    TestStaggeredFullRestartConverges
+//	seeds down at the start                 V L P  TestAgentIsNotReadyUntilASeedIsUp
+//	seeds down for long                     V      TestSeedIsFoundAfterALongOutage
+//	same name elsewhere; one name twice     V P    TestMemberRejoinsAtANewAddress, TestDuplicateNameIsAConflict
+//	three members with one name             V L    TestOldestMemberWithADuplicateNameIsSelected
+//	a seed name resolves to all members     V P    TestClusterFormsFromOneSeedName
+//	most addresses of a seed name are dead  V P    TestClusterFormsDespiteDeadSeedAddresses
+//	two clusters formed separately          V P    TestSeparatelyFormedClustersMerge
+//	all leave at once                       V L P  TestSimultaneousLeavesDoNotBlock
+//	address changed; start before it        P      TestAddressChangeIsSeenWithoutARestart, TestAgentJoinsOnceItsHostHasAnAddress
+//	an interface down for 20 s              P      TestHostRejoinsWhenItsInterfaceReturns
+//	a switch fails repeatedly               V p    TestRepeatedSwitchFailureDampsNoMember
+//	an unreachable advertised address       V P    TestUnreachableAdvertisedAddressIsReported
 //	80-100 % one-way loss, also pulsed      V P    TestHalfBrokenMember
-//	a rack of three receives no packets     V p    TestDeafRack
-//	one-way drop between a pair             V P    TestOneWayDrop
+//	a rack of three receives no packets     V p    TestVerdictsOfRackWithInboundLossAreIgnored
+//	one-way drop between a pair             V P    TestOneWayDropFailsNoMember
 //	10 % and 20 % loss among 32             V p    TestLossyNetwork
 //	drains while 10 % of packets are lost   V      TestDrainsOnLossyNetwork
-//	TCP connections reset repeatedly        V p    TestStreamsCut
-//	a rejecting firewall between a pair     V p    TestRejectingFirewallBetweenAPair
-//	a quarter of the members slow           V      TestSlowQuarter
-//	UDP blocked, TCP open                   V P    TestUDPBlocked
-//	rolling restart                         V P    TestRollingRestart
+//	TCP connections reset repeatedly        V p    TestStreamResetsChangeNoView
+//	a rejecting firewall between a pair     V p    TestFirewallBetweenAPairAffectsOnlyThatPair
+//	a quarter of the members slow           V      TestSlowMembersRarelyFailHealthyOnes
+//	UDP blocked, TCP open                   V P    TestBlockedUDPIsReportedAndFailsNoMember
+//	rolling restart                         V P    TestRollingRestartSelectsOnlyRunningMembers
 //	rolling upgrade under locks, and back   P      TestUpgradeAndBack
 //	half of 10 or 70 run the last release   P, p   TestMixedVersions, TestMixedVersionsLarge
 //	many agents, services, locks, waiters   P      TestLargeCluster
 //	a partition of many, short of CPU time  P      TestLargePartition
 //	a service fails, hangs or is slow       V L    TestGrayFailure in package agent/balance
-//	wrong or missing gossip key             V L P  TestGossipKeys
+//	wrong or missing gossip key             V L P  TestJoinNeedsTheRightGossipKey
 //	key rotation under load, a member down  V L    TestRotate… in package cluster
-//	garbage, forged packets, stream floods  V L P  TestForgedAndGarbage, TestGossipPortUnderAttack; TestStreamFloodUsesBoundedMemory in package cluster
-//	Redis down                              V L P  TestRedisDown
-//	Redis stalled, cut, restarted, slow     V L p  TestLockUnderRedisFaults (its clients are in the test's process)
-//	Redis refuses, for each reason          V P    TestRedisRefusesForAReason, TestRealRedisRefuses
+//	garbage, forged packets, stream floods  V L P  TestForgedPacketsAddNoMember, TestGossipPortUnderAttack; TestStreamFloodUsesBoundedMemory in package cluster
+//	Redis down                              V L P  TestAgentStaysReadyWhileRedisIsDown
+//	Redis stalled, cut, restarted, slow     V L p  TestLockStaysExclusiveUnderRedisFaults (its clients are in the test's process)
+//	Redis refuses, for each reason          V P    TestStatusSaysWhyRedisRefusesLocks, TestLockSaysWhyRealRedisRefuses
 //	a failover that loses a grant           P      TestSentinelFailoverGrantsAHigherFence in lockclient/servertest
 //	100 failovers under elect and watch     p      TestElectAndWatchSurviveRedisFailovers in lockclient/servertest
-//	holder stopped for three times its ttl  V P    TestHolderIsStoppedAndGoesOn; TestSuspendedHolderLosesLockAndIsFencedOff in lockclient/servertest
+//	holder stopped for three times its ttl  V P    TestPausedHolderFindsItsLockLost; TestSuspendedHolderLosesLockAndIsFencedOff in lockclient/servertest
 //	peer lock killed, COMMAND traps TERM    P      TestCommandIsDeadBeforeTheNextHolderStarts in cmd/peer/commandtest
-//	disk full, read-only, snapshot corrupt  V L P  TestDiskFails, TestSpoiledSnapshot, TestRealDiskFails
-//	a blocked log output                    P      TestLogThatTakesNothing
-//	clock off or stepped by an hour         V      TestOneHostsClockIsWrong
+//	disk full, read-only, snapshot corrupt  V L P  TestAgentWarnsWhileItsDiskFails, TestCorruptSnapshotIsSetAside, TestAgentJoinsAndWarnsOnABrokenDisk
+//	a blocked log output                    P      TestAgentWithUnwritableLogStillJoins
+//	clock off or stepped by an hour         V      TestMembershipToleratesAWrongClock
 //	slow and many HTTP clients              V L p  TestEndpointUnderAttack; TestStalledClientsStarveNobody in package agent/internal/httpapi
 //	random faults, one after the other      V P    TestSoak, TestSoakOfProcesses
 //	random faults, and every order of them         TestRandomFaults, TestInvariantsHoldInEveryEventOrder in package cluster/internal/core

@@ -28,7 +28,7 @@ import (
 
 // When the local firewall blocks the gossip port, no member responds, and doctor suggests opening
 // the local port.
-func TestDoctorBehindItsOwnFirewall(t *testing.T) {
+func TestDoctorSuggestsOpeningTheLocalPort(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		p := w.StartMany(3)
 		w.Whole(p, 5*time.Second)
@@ -180,7 +180,7 @@ func TestDoctorNamesAnotherRedis(t *testing.T) {
 
 // Doctor also finds faults between real processes on a kernel network, where dropping large packets
 // stalls TCP too.
-func TestDoctorInNamespaces(t *testing.T) {
+func TestDoctorFindsFaultsOnAKernelNetwork(t *testing.T) {
 	t.Parallel()
 	testcluster.Namespaces(t, func(w *testcluster.World) {
 		p := w.StartMany(3)
@@ -250,7 +250,7 @@ func formatFindings(d api.Diagnosis) string {
 
 // peer doctor reports exactly the injected fault on this host or in Redis, and exits with status 2
 // if it finds one.
-func TestDoctorOfTheBinary(t *testing.T) {
+func TestDoctorFindsHostAndRedisFaults(t *testing.T) {
 	t.Parallel()
 	testcluster.Processes(t, func(w *testcluster.World) {
 		server, ok := w.StartRedis().(*testredis.Server)
@@ -378,7 +378,7 @@ func TestDoctorOfTheBinary(t *testing.T) {
 }
 
 // Doctor detects a full disk even though an empty file can still be created on it.
-func TestDoctorOnAFullDisk(t *testing.T) {
+func TestDoctorDetectsAFullDisk(t *testing.T) {
 	testcluster.Processes(t, func(w *testcluster.World) {
 		dir := smallDisk(w, "4k")
 		if err := os.WriteFile(filepath.Join(dir, "full"), make([]byte, 4096), 0o600); err != nil {
@@ -402,7 +402,7 @@ func (futureDelegate) LocalState(bool) []byte          { return nil }
 func (futureDelegate) MergeRemoteState([]byte, bool)   {}
 
 // If a seed's protocol version is incompatible, doctor says to upgrade the older member.
-func TestDoctorOfAnotherWire(t *testing.T) {
+func TestDoctorDetectsIncompatibleProtocol(t *testing.T) {
 	testcluster.Processes(t, func(w *testcluster.World) {
 		m := memberlist.DefaultLocalConfig()
 		port := testenv.FreePort()

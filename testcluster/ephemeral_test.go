@@ -70,7 +70,7 @@ func TestFirstPodIsReadyAlone(t *testing.T) {
 
 // All pods are replaced while DNS still returns the old addresses, where dials time out. The new
 // pods converge soon after DNS catches up.
-func TestAllPodsReplaced(t *testing.T) {
+func TestClusterConvergesAfterAllPodsAreReplaced(t *testing.T) {
 	slow.Simulation(t)
 	for _, tt := range []struct {
 		old, new int
@@ -99,7 +99,7 @@ func TestAllPodsReplaced(t *testing.T) {
 	}
 }
 
-func TestScaleDown(t *testing.T) {
+func TestScaleDownForgetsRemovedPods(t *testing.T) {
 	slow.Simulation(t)
 	for _, tt := range []struct {
 		name string
@@ -162,7 +162,7 @@ func TestPodsRejoinAfterPartition(t *testing.T) {
 	})
 }
 
-func TestForgetFailed(t *testing.T) {
+func TestForgetFailedRemovesMembersEverywhere(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)

@@ -33,7 +33,7 @@ func userEvents(w *World, n *Node) ([]string, error) {
 
 // An event reaches every member once, including those that reconnect or start within a minute.
 // Members that start later do not get it.
-func TestUserEvents(t *testing.T) {
+func TestUserEventsReachEveryMemberOnce(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		a := w.Start(Spec{Name: "a"})
 		b := w.Start(Spec{Name: "b", Join: []string{a.Addr()}, Tags: map[string]string{"role": "web"}})

@@ -117,7 +117,7 @@ func (h *history) check(w *World) {
 	}
 }
 
-func TestLockUnderRedisFaults(t *testing.T) {
+func TestLockStaysExclusiveUnderRedisFaults(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		const hold = 150 * ms
 		ttl := time.Second
@@ -207,7 +207,7 @@ func TestLockUnderRedisFaults(t *testing.T) {
 
 // A holder that is paused for three times its TTL finds its lock lost, and does not disturb the new
 // holder.
-func TestHolderIsStoppedAndGoesOn(t *testing.T) {
+func TestPausedHolderFindsItsLockLost(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		const ttl = 2 * time.Second
 		a := w.Place(Spec{Name: "p0"})
@@ -250,7 +250,7 @@ func TestHolderIsStoppedAndGoesOn(t *testing.T) {
 	}, virtual)
 }
 
-func TestRedisDown(t *testing.T) {
+func TestAgentStaysReadyWhileRedisIsDown(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		r := w.StartRedis()
 		var dials atomic.Int64
@@ -331,7 +331,7 @@ func TestRedisDown(t *testing.T) {
 	}, realInCI(allWorlds))
 }
 
-func TestRedisRefusesForAReason(t *testing.T) {
+func TestStatusSaysWhyRedisRefusesLocks(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		mini := w.StartRedis().(*testredis.Simulated).Mini()
 		n := w.Start(Spec{Name: "p0", Redis: true})
@@ -373,7 +373,7 @@ func TestRedisRefusesForAReason(t *testing.T) {
 }
 
 // When a real Redis server refuses a lock, peer lock reports why and does not run the command.
-func TestRealRedisRefuses(t *testing.T) {
+func TestLockSaysWhyRealRedisRefuses(t *testing.T) {
 	t.Parallel()
 	testcluster.Processes(t, func(w *World) {
 		for want, settings := range map[string]string{

@@ -13,7 +13,7 @@ import (
 )
 
 // A lock passes to a waiter on another host when its holder dies without releasing it.
-func TestLockHandOver(t *testing.T) {
+func TestLockPassesToWaiterWhenHolderDies(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		ttl := w.Limit(2 * time.Second) // long enough for a busy machine to renew
 		nodes := []*Node{

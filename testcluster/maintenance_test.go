@@ -20,7 +20,7 @@ import (
 )
 
 // A candidate yields immediately if the final update from its agent shows the host as drained.
-func TestLastViewOfAnAgent(t *testing.T) {
+func TestCandidateYieldsIfFinalUpdateShowsADrain(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		end     func(*Node)

@@ -17,7 +17,7 @@ const majorityLimit = silenceLimit + 600*ms + 2*400*ms + 2*200*ms
 
 // Most hosts lose power at once. The survivors must detect every failure, even though most of their
 // watch partners are gone.
-func TestMostLosePower(t *testing.T) {
+func TestSurvivorsDetectAMajorityLosingPower(t *testing.T) {
 	slow.LargeSimulation(t)
 	for _, tt := range []struct{ n, left int }{{10, 1}, {10, 3}, {20, 4}, {64, 4}} {
 		t.Run(fmt.Sprintf("members=%d,left=%d", tt.n, tt.left), func(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-func TestOneJoinsManySeeIt(t *testing.T) {
+func TestJoinIsSeenByAllWithinASecond(t *testing.T) {
 	sizes := []int{8, 32}
 	if long() {
 		sizes = append(sizes, 128)
@@ -67,7 +67,7 @@ func TestManyJoinAtOnce(t *testing.T) {
 	}
 }
 
-func TestSeedsDownAtTheStart(t *testing.T) {
+func TestAgentIsNotReadyUntilASeedIsUp(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		seed := w.Place(Spec{Name: "seed"})
 		var nodes []*Node
@@ -112,7 +112,7 @@ func TestSeedsDownAtTheStart(t *testing.T) {
 }
 
 // A seed that was down for ten minutes is still found within seconds.
-func TestSeedsDownForLong(t *testing.T) {
+func TestSeedIsFoundAfterALongOutage(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		seed := w.Place(Spec{Name: "seed"})
 		seed.Host().PowerOff()
@@ -129,7 +129,7 @@ func TestSeedsDownForLong(t *testing.T) {
 	}, virtual)
 }
 
-func TestSameNameOnANewAddress(t *testing.T) {
+func TestMemberRejoinsAtANewAddress(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
@@ -167,7 +167,7 @@ func TestSameNameOnANewAddress(t *testing.T) {
 	}, realInCI(networkWorlds))
 }
 
-func TestTwoLivePeersWithOneName(t *testing.T) {
+func TestDuplicateNameIsAConflict(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)
@@ -220,7 +220,7 @@ func TestTwoLivePeersWithOneName(t *testing.T) {
 	}, networkWorlds)
 }
 
-func TestRollingRestart(t *testing.T) {
+func TestRollingRestartSelectsOnlyRunningMembers(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(6)
 		w.Whole(nodes, 5*time.Second)
@@ -246,7 +246,7 @@ func TestRollingRestart(t *testing.T) {
 	}, networkWorlds)
 }
 
-func TestOneHostsClockIsWrong(t *testing.T) {
+func TestMembershipToleratesAWrongClock(t *testing.T) {
 	for _, off := range []time.Duration{time.Hour, -time.Hour} {
 		t.Run(off.String(), func(t *testing.T) {
 			runInWorlds(t, func(w *World) {

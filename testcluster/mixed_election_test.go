@@ -144,14 +144,14 @@ func (l *workload) agrees(n *Node, running map[string]string, share int) error {
 // Agents and candidates are upgraded from the last release one host at a time, and then rolled
 // back. After each step, including a drain on either version, all workers run and stay in place.
 // Replacing an agent restarts no worker.
-func TestElectionsThroughAnUpgrade(t *testing.T) {
+func TestElectionsSurviveAnUpgrade(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	electionsThroughAnUpgrade(t, testcluster.LastRelease())
 }
 
 // v0.3.0 candidates announce no state, and treat their agent stopping as a drain.
-func TestElectionsThroughAnUpgradeFromV030(t *testing.T) {
+func TestElectionsSurviveAnUpgradeFromV030(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	electionsThroughAnUpgrade(t, v030)

@@ -14,13 +14,13 @@ import (
 )
 
 // An agent running the last release sees an announced instance appear and then crash.
-func TestMixedVersionsSeeHeldInstance(t *testing.T) {
+func TestMixedVersionsSeeAnnouncedInstance(t *testing.T) {
 	slow.Test(t)
 	seesHeldInstance(t, testcluster.LastRelease())
 }
 
 // v0.6.0 is the last release that does not support announcements itself.
-func TestV060SeesHeldInstance(t *testing.T) {
+func TestV060SeesAnnouncedInstance(t *testing.T) {
 	slow.Full(t)
 	seesHeldInstance(t, testcluster.Releases[5])
 }

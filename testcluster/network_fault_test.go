@@ -20,7 +20,7 @@ import (
 
 func membersNamed(name string) api.MembersQuery { return api.MembersQuery{Name: name} }
 
-func TestOneWayDrop(t *testing.T) {
+func TestOneWayDropFailsNoMember(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(6)
 		w.Whole(nodes, 5*time.Second)
@@ -40,7 +40,7 @@ func TestOneWayDrop(t *testing.T) {
 
 // A switch fails three times. All members are equally affected, so none is damped and all return as
 // soon as the switch does.
-func TestSwitchFailsAgain(t *testing.T) {
+func TestRepeatedSwitchFailureDampsNoMember(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)
@@ -129,7 +129,7 @@ func TestDrainsOnLossyNetwork(t *testing.T) {
 }
 
 // Repeatedly resetting every stream between peers changes no view.
-func TestStreamsCut(t *testing.T) {
+func TestStreamResetsChangeNoView(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(8)
 		w.Whole(nodes, 5*time.Second)
@@ -154,7 +154,7 @@ func TestStreamsCut(t *testing.T) {
 }
 
 // A firewall that rejects traffic between two members affects only their views of each other.
-func TestRejectingFirewallBetweenAPair(t *testing.T) {
+func TestFirewallBetweenAPairAffectsOnlyThatPair(t *testing.T) {
 	slow.Simulation(t)
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(8)
@@ -178,7 +178,7 @@ func TestRejectingFirewallBetweenAPair(t *testing.T) {
 	}, withNamespacesIfLong(virtual))
 }
 
-func TestUDPBlocked(t *testing.T) {
+func TestBlockedUDPIsReportedAndFailsNoMember(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
@@ -210,9 +210,9 @@ func TestUDPBlocked(t *testing.T) {
 	}, realInCI(networkWorlds))
 }
 
-// TestSlowQuarter is the Lifeguard paper's experiment: a quarter of the members
+// TestSlowMembersRarelyFailHealthyOnes is the Lifeguard paper's experiment: a quarter of the members
 // blocks for 12 s, runs for 50 ms, and so on.
-func TestSlowQuarter(t *testing.T) {
+func TestSlowMembersRarelyFailHealthyOnes(t *testing.T) {
 	slow.Simulation(t)
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(32)
@@ -280,7 +280,7 @@ func labelled(label string, b []byte) []byte {
 	return append(append([]byte{244, byte(len(label))}, label...), b...)
 }
 
-func TestForgedAndGarbage(t *testing.T) {
+func TestForgedPacketsAddNoMember(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)

@@ -64,7 +64,7 @@ func TestHalfBrokenMember(t *testing.T) {
 
 // A rack loses all inbound traffic, twice. Its three hosts still hear one another and declare the
 // rest dead. The rest receive those verdicts and must ignore them.
-func TestDeafRack(t *testing.T) {
+func TestVerdictsOfRackWithInboundLossAreIgnored(t *testing.T) {
 	slow.Simulation(t)
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(16)
@@ -201,7 +201,7 @@ func findWarning(s api.Status, codes []string) string {
 }
 
 // With three faulty members out of eight, some are always watch partners of one another.
-func TestHalfBrokenNeighbours(t *testing.T) {
+func TestNeighboursWithOneWayLossDoNotFlap(t *testing.T) {
 	if !long() {
 		t.Skip("takes minutes: PEER_TEST_TIER=long")
 	}

@@ -21,8 +21,8 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// TestThreeProcesses is an end-to-end test with real binaries, a real Redis server and the CLI.
-func TestThreeProcesses(t *testing.T) {
+// TestThreeProcessesWorkEndToEnd is an end-to-end test with real binaries, a real Redis server and the CLI.
+func TestThreeProcessesWorkEndToEnd(t *testing.T) {
 	t.Parallel()
 	testredis.Start(t) // skips or fails if redis-server is missing
 	testcluster.Processes(t, func(w *World) {
@@ -163,7 +163,7 @@ func contend(w *World, nodes []*Node) []uint64 {
 
 // An agent that is stopped for three seconds is not declared failed, and reports the stall when it
 // resumes.
-func TestProcessStopped(t *testing.T) {
+func TestPausedAgentReportsItsStall(t *testing.T) {
 	t.Parallel()
 	testcluster.Processes(t, func(w *World) {
 		nodes := w.StartMany(4)
@@ -201,7 +201,7 @@ func checkStallReported(w *World, n *testcluster.Node, start time.Time) {
 }
 
 // An agent that cannot write its log still joins, and counts the dropped lines.
-func TestLogThatTakesNothing(t *testing.T) {
+func TestAgentWithUnwritableLogStillJoins(t *testing.T) {
 	t.Parallel()
 	testcluster.Processes(t, func(w *World) {
 		full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)

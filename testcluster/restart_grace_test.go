@@ -49,7 +49,7 @@ func countByConsul(w *World, n *Node, path string) (count int, index string) {
 
 // An agent stops and stays down. Its instances remain a last resort for five seconds. When that
 // grace period ends, blocking queries must wake up even though no member has changed.
-func TestGraceOfStoppedAgent(t *testing.T) {
+func TestStoppedAgentsInstancesAreALastResort(t *testing.T) {
 	for _, tt := range []struct {
 		state     string
 		end       func(*Node)
@@ -92,7 +92,7 @@ func TestGraceOfStoppedAgent(t *testing.T) {
 
 // An agent restarts without web and with a critical check for db. The other agents keep both
 // instances as a last resort, even though nothing queried them while the agent was down.
-func TestGraceOutlastsFirstRecord(t *testing.T) {
+func TestGraceContinuesAfterAgentReturns(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := startGraceCluster(w)
 		nodes[2].Stop()
@@ -115,7 +115,7 @@ func TestGraceOutlastsFirstRecord(t *testing.T) {
 }
 
 // A drain takes effect even if the agent stops immediately afterwards.
-func TestGraceSkipsLastMomentDrain(t *testing.T) {
+func TestDrainJustBeforeAgentStopTakesEffect(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := startGraceCluster(w)
 		noError(w, nodes[2].Client().Drain(w.Context(), "web", ""))

@@ -134,7 +134,7 @@ func TestJoinIsSeenByAll(t *testing.T) {
 	}, inProcessWorlds)
 }
 
-func TestKilledPeerIsNeverHandedOutAgain(t *testing.T) {
+func TestKilledPeerIsNeverSelectedAgain(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
@@ -155,7 +155,7 @@ func TestKilledPeerIsNeverHandedOutAgain(t *testing.T) {
 	}, realInCI(allWorlds))
 }
 
-func TestThreeOfTenKilledInOneInstant(t *testing.T) {
+func TestSimultaneousCrashesAreDetected(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(10)
 		w.Whole(nodes, 5*time.Second)
@@ -177,7 +177,7 @@ func TestThreeOfTenKilledInOneInstant(t *testing.T) {
 	}, allWorlds)
 }
 
-func TestSilentPeer(t *testing.T) {
+func TestSilentPeerIsDeclaredUnreachable(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)
@@ -292,7 +292,7 @@ func TestGracefulLeave(t *testing.T) {
 	}, realInCI(allWorlds))
 }
 
-func TestHealedPartition(t *testing.T) {
+func TestHealedPartitionConverges(t *testing.T) {
 	cuts := []struct {
 		n   int
 		cut time.Duration
@@ -344,7 +344,7 @@ func TestHealedPartition(t *testing.T) {
 
 // A partition lasts just long enough for each side to declare the other failed, and then heals.
 // This also runs with real processes.
-func TestHealedCut(t *testing.T) {
+func TestShortPartitionHeals(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		const size = 5
 		nodes := w.StartMany(size)
@@ -386,7 +386,7 @@ func scenarioDuration(short, all time.Duration) time.Duration {
 	return short
 }
 
-func TestFullRestartWithoutSeeds(t *testing.T) {
+func TestFullRestartWithoutSeedsConverges(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(6)
 		w.Whole(nodes, 5*time.Second)
@@ -413,7 +413,7 @@ func TestFullRestartWithoutSeeds(t *testing.T) {
 	}, realInCI(allWorlds))
 }
 
-func TestFullRestartStaggered(t *testing.T) {
+func TestStaggeredFullRestartConverges(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(9)
 		w.Whole(nodes, 5*time.Second)

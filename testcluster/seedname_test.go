@@ -31,7 +31,7 @@ func startAll(w *World, nodes []*Node) {
 }
 
 // A cluster forms when the seed name resolves to all of its peers, as with a headless service.
-func TestSeedNameStandsForAll(t *testing.T) {
+func TestClusterFormsFromOneSeedName(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := place(w, "seeds.test:7946", "p0", "p1", "p2", "p3")
 		w.Resolve("seeds.test", nodes...)
@@ -42,7 +42,7 @@ func TestSeedNameStandsForAll(t *testing.T) {
 
 // The running peers find each other even if most of the seed name's addresses belong to powered-off
 // hosts.
-func TestSeedNameWithDeadAddresses(t *testing.T) {
+func TestClusterFormsDespiteDeadSeedAddresses(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := place(w, "seeds.test:7946", "p0", "p1", "p2", "p3", "p4", "p5")
 		w.Resolve("seeds.test", nodes...)
@@ -56,7 +56,7 @@ func TestSeedNameWithDeadAddresses(t *testing.T) {
 
 // Two clusters form because each seed name resolves to only half of the hosts. They merge once the
 // names resolve to all hosts.
-func TestGrownApart(t *testing.T) {
+func TestSeparatelyFormedClustersMerge(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := append(place(w, "ab.test:7946", "p0", "p1"), place(w, "cd.test:7946", "p2", "p3")...)
 		// Each peer has one reachable seed other than itself.
@@ -74,7 +74,7 @@ func TestGrownApart(t *testing.T) {
 
 // When three members share a name, every view selects the oldest. When it leaves, the next takes
 // over.
-func TestThreeOfOneName(t *testing.T) {
+func TestOldestMemberWithADuplicateNameIsSelected(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		watcher := w.Start(Spec{Name: "watcher"})
 		var webs []*Node
@@ -126,7 +126,7 @@ func TestThreeOfOneName(t *testing.T) {
 }
 
 // When all peers leave at once, they do not wait for each other.
-func TestAllLeaveAtOnce(t *testing.T) {
+func TestSimultaneousLeavesDoNotBlock(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)

@@ -119,7 +119,7 @@ func TestUnhealthyIsOutOfRotationEverywhere(t *testing.T) {
 
 // A service registered at runtime is selected by other hosts, survives an agent crash, and stays
 // listed while drained.
-func TestRegistrationsAreKept(t *testing.T) {
+func TestRegistrationSurvivesCrashAndDrain(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)

@@ -157,7 +157,7 @@ func (f *shardCluster) awaitBalanced(since time.Time, nodes []*Node, within time
 }
 
 // Each change moves few shards, and leaves none without an owner for long.
-func TestShardsMove(t *testing.T) {
+func TestShardsMoveLittleOnEachChange(t *testing.T) {
 	for _, size := range []struct{ shards, hosts int }{{12, 4}, {64, 5}, {1000, 30}} {
 		t.Run(fmt.Sprintf("shards=%d,hosts=%d", size.shards, size.hosts), func(t *testing.T) {
 			if size.hosts > 5 && !long() {
@@ -207,7 +207,7 @@ func TestShardsMove(t *testing.T) {
 
 // The number of idle Redis commands and the time to rebalance grow at most linearly with the number
 // of shards.
-func TestShardsScale(t *testing.T) {
+func TestShardsScaleLinearly(t *testing.T) {
 	slow.Simulation(t)
 	var commands [2]int
 	var took [2]time.Duration
@@ -361,7 +361,7 @@ func TestShardsFailOverWhenTheyHang(t *testing.T) {
 	})
 }
 
-func TestShardCountsDisagree(t *testing.T) {
+func TestConflictingShardCountIsRejected(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		f, nodes := newShardCluster(w, 4, 2)
 		f.startCandidates(nodes[0])
@@ -400,7 +400,7 @@ func TestShardCountsDisagree(t *testing.T) {
 
 // Under random partitions, pauses, restarts and Redis outages, no shard ever has two owners, and
 // every shard ends up with one.
-func TestShardHistories(t *testing.T) {
+func TestShardNeverHasTwoOwnersUnderRandomFaults(t *testing.T) {
 	slow.Simulation(t)
 	for seed := range uint64(3) {
 		testcluster.Virtual(t, func(w *World) {

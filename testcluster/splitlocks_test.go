@@ -12,7 +12,7 @@ import (
 
 // The status warns about a member that uses a different Redis server, database or prefix, until
 // that member leaves.
-func TestStatusNamesSplitLocks(t *testing.T) {
+func TestStatusWarnsOfMembersWithDifferentRedis(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		change func(c *agent.RedisConfig, elsewhere string)

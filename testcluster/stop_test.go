@@ -10,7 +10,7 @@ import (
 )
 
 // Concurrent calls to Stop and Kill all wait for the agent to exit, without blocking virtual time.
-func TestStoppedTwice(t *testing.T) {
+func TestConcurrentStopsAllWaitForTheExit(t *testing.T) {
 	Virtual(t, func(w *World) {
 		n := w.Start(Spec{Name: "p0", Redis: true})
 		held := make(chan struct{})

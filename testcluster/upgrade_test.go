@@ -27,7 +27,7 @@ func TestUpgradeAndBack(t *testing.T) {
 
 // v0.7.0 is the last release that drops a host's instances while its agent restarts, and that keeps
 // no file beside its socket.
-func TestUpgradeFromV070AndBack(t *testing.T) {
+func TestUpgradeFromV070AndRollbackKeepLocks(t *testing.T) {
 	slow.Full(t)
 	upgradeAndBack(t, testcluster.Releases[6])
 }

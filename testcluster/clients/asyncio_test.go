@@ -11,7 +11,7 @@ import (
 
 var asyncio = []string{"asyncio"}
 
-func TestThousandWaitingTasks(t *testing.T) {
+func TestThousandWaitingTasksCanBeCancelledOrServed(t *testing.T) {
 	inEach(t, asyncio, func(h *host) {
 		gate := must(h.client.Acquire(h.Context(), "demo", api.LockOptions{TTL: time.Hour}))
 		p := h.drive("crowd", "1000")

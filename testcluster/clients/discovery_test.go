@@ -57,7 +57,7 @@ func TestRegistrationExpires(t *testing.T) {
 	})
 }
 
-func TestBadTokenFile(t *testing.T) {
+func TestBadTokenFileIsExplained(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		h.env = append(h.env, "PEER_HTTP_TOKEN_FILE="+h.write("token", ""))
 		h.drive("calls").call("explain", "ok") // the socket needs no token

@@ -38,7 +38,7 @@ func (h *host) buildGoPage() string {
 	return binary
 }
 
-func TestGoPage(t *testing.T) {
+func TestGoPageProgramsRun(t *testing.T) {
 	inEach(t, []string{"go"}, func(h *host) {
 		binary := h.buildGoPage()
 		run := func(name, output string) {

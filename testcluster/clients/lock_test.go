@@ -112,7 +112,7 @@ func TestGrantExpiresBeforeItIsRead(t *testing.T) {
 	})
 }
 
-func TestBatchOfLocks(t *testing.T) {
+func TestBatchOfLocksIsFullyReleased(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		h.drive("batch", "300").expect("300 held")
 		if left := h.tellRedis("KEYS", "peer:{order/*}"); left != "" {
@@ -214,7 +214,7 @@ func TestForkedChild(t *testing.T) {
 	})
 }
 
-func TestOneCounter(t *testing.T) {
+func TestLockedCounterLosesNoIncrement(t *testing.T) {
 	inEach(t, []string{"all"}, func(h *host) {
 		const times, workers = 20, 9
 		file := h.write("counter", "0")

@@ -11,7 +11,7 @@ import (
 
 // The driver forks without running Python's fork hooks, as uWSGI does. The child must not inherit
 // or release the parent's lock.
-func TestForkWithoutHooks(t *testing.T) {
+func TestForkWithoutHooksKeepsTheParentsLock(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) {
 		p := h.drive("fork-without-hooks")
 		fence := p.acquired()
@@ -36,7 +36,7 @@ func TestPickledAgent(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) { h.drive("pickled").expect("shared 0 of 1") })
 }
 
-func TestGrantOfAnotherLock(t *testing.T) {
+func TestGrantOfAnotherLockIsRejected(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprint(w, `{"name":"other","lease":"r1","fence":1,"ttl_ms":60000,"expires_in_ms":60000,"elapsed_ms":0}`)

@@ -11,7 +11,7 @@ import (
 
 // The test data is a version 1 history that peer wrote after a failed job, a drain and a power
 // loss. It must stay readable, even after another run is added.
-func TestHistoryOfVersion1(t *testing.T) {
+func TestHistoryOfVersion1StaysReadable(t *testing.T) {
 	c, err := lockclient.Start(lockclient.Config{URL: "redis://" + restoreRedis(t, "testdata/history-v1"), Node: "d"})
 	if err != nil {
 		t.Fatal(err)

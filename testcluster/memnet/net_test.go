@@ -361,7 +361,7 @@ func TestDial(t *testing.T) {
 	})
 }
 
-func TestCrash(t *testing.T) {
+func TestCrashClosesTheHostsSockets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := twoHosts(memnet.Link{Latency: 3 * ms})
 		read, readB := connect(t, a, b)
@@ -414,7 +414,7 @@ func TestCrash(t *testing.T) {
 	})
 }
 
-func TestPowerOff(t *testing.T) {
+func TestPowerOffSilencesStreamsUntilReboot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := twoHosts(memnet.Link{Latency: 3 * ms})
 		c, _ := connect(t, a, b)
@@ -437,7 +437,7 @@ func TestPowerOff(t *testing.T) {
 	})
 }
 
-func TestStreamAcrossACut(t *testing.T) {
+func TestStreamAcrossACutRetriesThenTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a, b := twoHosts(memnet.Link{Latency: 3 * ms})
 		c, s := connect(t, a, b)
@@ -461,7 +461,7 @@ func TestStreamAcrossACut(t *testing.T) {
 	})
 }
 
-func TestStreamLoss(t *testing.T) {
+func TestStreamLossDelaysDelivery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := twoHosts(memnet.Link{Latency: ms, Loss: 0.3})
 		l := listen(t, b)
@@ -533,7 +533,7 @@ func TestResetStreams(t *testing.T) {
 	})
 }
 
-func TestPause(t *testing.T) {
+func TestPauseBlocksIOUntilResume(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := twoHosts(memnet.Link{Latency: ms})
 		pa := packets(t, a, 7)
@@ -615,7 +615,7 @@ func TestPause(t *testing.T) {
 	})
 }
 
-func TestPausedKernelKeepsABoundedAmount(t *testing.T) {
+func TestPausedHostHasABoundedReceiveBuffer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := twoHosts(memnet.Link{})
 		client, server := connect(t, a, b)

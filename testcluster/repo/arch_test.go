@@ -244,7 +244,7 @@ var pureImports = []string{
 // vagueDirNames are directory names that do not describe a package's purpose.
 var vagueDirNames = []string{"util", "utils", "pkg", "common", "helper", "helpers", "misc", "shared"}
 
-func TestArrows(t *testing.T) {
+func TestImportsFollowTheRules(t *testing.T) {
 	edges, dirs := scanImports(t, ".")
 	for _, e := range edges {
 		for _, a := range importRules {
@@ -286,7 +286,7 @@ func TestPackagesAreDocumented(t *testing.T) {
 }
 
 // The import rules detect violations: each of these imports breaks exactly the named rules.
-func TestArrowsBite(t *testing.T) {
+func TestImportRulesDetectViolations(t *testing.T) {
 	for _, c := range []struct{ file, pkg, want string }{
 		{"cluster/table.go", module + "/selector", "core packages apart"},
 		{"cluster/table.go", module + "/cluster/internal/keys", ""},
@@ -383,7 +383,7 @@ func TestCoreIsPure(t *testing.T) {
 	}
 }
 
-func TestImpureBites(t *testing.T) {
+func TestPurityCheckDetectsViolations(t *testing.T) {
 	for _, c := range []struct{ body, want string }{
 		{`const d = 3 * time.Second`, ""},
 		{`func f() time.Duration { return time.Minute }`, ""},

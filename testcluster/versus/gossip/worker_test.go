@@ -47,7 +47,7 @@ func lookAround(l *lab) error {
 }
 
 // A worker runs as PID 1, and its only network interface is loopback.
-func TestWorkerIsAlone(t *testing.T) {
+func TestWorkerRunsInItsOwnNamespaces(t *testing.T) {
 	notes, err := try(t.Context(), t, "look around")
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +74,7 @@ func leaveSomething(l *lab) error {
 }
 
 // When a worker exits, the processes that it started are killed.
-func TestNothingIsLeft(t *testing.T) {
+func TestWorkerExitKillsItsChildren(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	var file string
@@ -146,7 +146,7 @@ func twoHosts(l *lab) error {
 	return nil
 }
 
-func TestCut(t *testing.T) {
+func TestCutBlocksTrafficUntilHealed(t *testing.T) {
 	for _, tool := range []string{"ip", "nft", "bash", "timeout"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("NOT TESTED: there is no %s here", tool)

@@ -86,7 +86,7 @@ func TestFlags(t *testing.T) {
 }
 
 // After one very short round, every product has a figure in each row. The values are not checked.
-func TestAllRows(t *testing.T) {
+func TestEveryProductHasAFigureInEachRow(t *testing.T) {
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		fmt.Fprintf(os.Stderr, "SKIP %s: no redis-server on the PATH\n", t.Name())
 		t.Skip("NOT TESTED: no redis-server on the PATH: install redis to run this test")

@@ -8,7 +8,7 @@ import (
 )
 
 // Every balancer picks from the peers that it was given, also after the list changes.
-func TestTakers(t *testing.T) {
+func TestBalancersPickOnlyTheirPeers(t *testing.T) {
 	for _, c := range churned {
 		t.Run(c.name, func(t *testing.T) {
 			k := c.make()
@@ -31,7 +31,7 @@ func TestTakers(t *testing.T) {
 }
 
 // The churn measurement detects a balancer that restarts its rotation at each change.
-func TestQualityTells(t *testing.T) {
+func TestChurnDetectsARestartedRotation(t *testing.T) {
 	if q := churn(&resetting{}, 100, 5000); q.spread < 2 {
 		t.Errorf("churn of a balancer that restarts its rotation = %+v, want a spread of at least 2", q)
 	}
@@ -51,7 +51,7 @@ func (r *resetting) next() string {
 }
 
 // One very short round produces all tables.
-func TestAllTables(t *testing.T) {
+func TestShortRunProducesAllTables(t *testing.T) {
 	s, err := parse([]string{"-n", "1", "-t", "1ms", "-picks", "2000"})
 	if err != nil {
 		t.Fatal(err)
