@@ -719,7 +719,7 @@ func TestLockTakenByForce(t *testing.T) {
 	unlock.Args = []string{"peer", "unlock", "demo", "--force"} // the flag may follow the name
 	start := time.Now()
 	if got := unlock.run(); got != 0 || !strings.Contains(unlock.out.String(), "took demo from here (pid "+strconv.Itoa(p.Process.Pid)+", sh)") {
-		t.Errorf("unlock: exit status %d, want 0 and the evicted holder, %s%s", got, &unlock.out, &unlock.errOut)
+		t.Errorf("unlock: exit status %d, want 0 and the evicted holder: %s%s", got, &unlock.out, &unlock.errOut)
 	}
 	if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), "COMMAND was stopped") {
 		t.Errorf("exit status %d, want 76 and \"COMMAND was stopped\": %s", got, &p.errOut)

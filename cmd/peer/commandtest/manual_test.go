@@ -262,7 +262,7 @@ func TestFlagBeforeSubcommandIsRejected(t *testing.T) {
 	for _, args := range [][]string{{"tags", "--addr", "127.0.0.1:1", "set", "a=b"}, {"services", "--addr", "127.0.0.1:1", "register", "web", "--port", "1"}} {
 		code, _, said := runInProcess(t, nil, args...)
 		if code != exit.Usage || !strings.Contains(said, "--addr is before "+args[3]) {
-			t.Errorf("%q: exit status %d, want 64 and the reason, %s", args, code, said)
+			t.Errorf("%q: exit status %d, want 64 and the reason: %s", args, code, said)
 		}
 	}
 }

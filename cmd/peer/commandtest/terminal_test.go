@@ -165,7 +165,7 @@ func TestLockCommandCanReadTheTerminal(t *testing.T) {
 	s.enter("hello\n")
 	s.expect("got:hello")
 	if got := s.code(); got != 4 || strings.Contains(s.all(), "no terminal") {
-		t.Errorf("exit status %d, want 4 and a terminal for COMMAND, screen %q", got, s.all())
+		t.Errorf("exit status %d, want 4 and a terminal for COMMAND; screen %q", got, s.all())
 	}
 }
 
@@ -215,14 +215,14 @@ func TestLockTerminalInterruptReachesCommandOnce(t *testing.T) {
 	s.expect("int 2")
 	_ = s.cmd.Process.Signal(syscall.SIGTERM)
 	if got := s.code(); got != 5 || strings.Contains(s.all(), "int 3") {
-		t.Errorf("exit status %d, want 5 and no third interrupt, screen %q", got, s.all())
+		t.Errorf("exit status %d, want 5 and no third interrupt; screen %q", got, s.all())
 	}
 	// Use exec, because dash swallows a ^C that arrives while it forks, even without peer.
 	s = openTerminal(t, peerLock(t, r, "demo", "--", "sh", "-c", `echo ready; exec sleep 60`).Cmd)
 	s.expect("ready")
 	s.enter(keyInterrupt)
 	if got := s.code(); got != 130 {
-		t.Errorf("exit status %d, want 130, screen %q", got, s.all())
+		t.Errorf("exit status %d, want 130; screen %q", got, s.all())
 	}
 }
 
@@ -294,7 +294,7 @@ func TestLockTerminalShowsTheQueue(t *testing.T) {
 	s.expect("1st in line")
 	s.enter(keyInterrupt)
 	if got := s.code(); got != 130 {
-		t.Errorf("^C while waiting: exit status %d, want 130, screen %q", got, s.all())
+		t.Errorf("^C while waiting: exit status %d, want 130; screen %q", got, s.all())
 	}
 	_ = held.Release(context.Background())
 }

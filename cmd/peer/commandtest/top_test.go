@@ -73,6 +73,6 @@ func TestTopWithoutTerminalIsAUsageError(t *testing.T) {
 	a := startAgent(t, "alpha", nil)
 	out, err := exec.Command("peer", "top", "--addr", a.HTTPAddr()).CombinedOutput()
 	if code := err.(*exec.ExitError).ExitCode(); code != exit.Usage {
-		t.Errorf("exit status %d, want 64, %s", code, out)
+		t.Errorf("exit status %d, want 64: %s", code, out)
 	}
 }

@@ -388,7 +388,7 @@ func TestWatchExitsOnASignal(t *testing.T) {
 	d.await(1)
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || strings.Join(d.lines(), "") != "12" {
-		t.Errorf("while COMMAND runs: exit status %d, want 143 and the lines 1 and 2, %v: %s", code, d.lines(), &p.errOut)
+		t.Errorf("while COMMAND runs: exit status %d, want 143 and the lines 1 and 2; got %v: %s", code, d.lines(), &p.errOut)
 	}
 	// TERM also stops the watch during the splay delay.
 	in := newInputLog(t)
@@ -398,7 +398,7 @@ func TestWatchExitsOnASignal(t *testing.T) {
 	time.Sleep(200 * time.Millisecond) // the test holds whether or not the change has arrived yet
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || len(in.all()) != 1 {
-		t.Errorf("during its splay: exit status %d, want 143 and one run, %v: %s", code, in.all(), &p.errOut)
+		t.Errorf("during its splay: exit status %d, want 143 and one run; got %v: %s", code, in.all(), &p.errOut)
 	}
 	// Killing peer also kills COMMAND.
 	pids := newLineLog(t)
@@ -418,7 +418,7 @@ func TestWatchOnce(t *testing.T) {
 	p := peerWatch(t, a, r, "--once", "--lock", "x", "web", "--", "sh", "-c", `cat; test -z "$PEER_HTTP_TOKEN"`)
 	p.Env = append(p.Env, "PEER_HTTP_TOKEN=secret")
 	if code := p.run(); code != 0 || !strings.HasPrefix(p.out.String(), `{"name":"web",`) || !strings.Contains(p.out.String(), `"port":8000`) {
-		t.Errorf("exit status %d, want 0 and web on port 8000, %s: %s", code, &p.out, &p.errOut)
+		t.Errorf("exit status %d, want 0 and web on port 8000; got %s: %s", code, &p.out, &p.errOut)
 	}
 	for _, c := range []struct {
 		args []string
