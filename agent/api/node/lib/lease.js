@@ -14,6 +14,8 @@ const RENEW_AFTER = 25; // a shorter hold needs no second connection
 const RELEASE_TIMEOUT = 8000; // outlasts the 7 s for which the agent may wait for a stalled Redis
 const OVERLOADED = "too-many-streams"; // the agent has not executed the request
 const MARGIN = 0.1; // the share of the time to live that is left for stopping the critical section
+// Only the text of the agent's error tells an expiry from other losses. Any other text counts as a loss.
+const EXPIRED = /not renewed in time|cannot be resumed/;
 
 /** One grant of a lock. */
 class Lease {
@@ -57,6 +59,7 @@ class Lease {
       return false;
     }
     if (now() < this.#deadline) return true;
+    if (this.#finished) return false;
     const cause = this.#renewalError;
     const detail = `lock "${this.name}" was lost: ${cause ?? "it was not renewed in time"}`;
     const fix = "another process may have held it meanwhile: check the fence, or raise ttl";
@@ -139,9 +142,9 @@ class Lease {
 
   /** @param {LockLost} loss @returns {void} */
   #lose(loss) {
-    // An expiry after the holder has finished is harmless. Before the deadline, the agent reports
-    // only a lock that was taken away, possibly while the holder was still working.
-    if (this.#finished && now() >= this.#deadline) return;
+    // An expiry after the holder has finished is harmless. A lock that was taken away is a loss however
+    // late the news is read, because the holder may still have been working.
+    if (this.#finished && now() >= this.#deadline && EXPIRED.test(loss.message)) return;
     this.loss ??= loss;
     this.stop.abort(this.loss);
   }

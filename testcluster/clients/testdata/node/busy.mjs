@@ -23,7 +23,7 @@ async function acquireBehindOthers(...names) {
   const agent = new Agent();
   const others = Array.from({ length: WINDOW }, (_, i) => `${names[0]}/${i}`);
   const locks = await Promise.all([...names, ...others].map((name) => agent.acquire(name, { ttl })));
-  return { locks, fillWindow: () => Promise.all(locks.slice(names.length).map((lock) => lock.release())) };
+  return { agent, locks, fillWindow: () => Promise.all(locks.slice(names.length).map((lock) => lock.release())) };
 }
 
 const removeFromRedis = (lock) => execFileSync(process.argv[2], ["unlock", "--force", lock.name]);
@@ -52,11 +52,12 @@ test("a blocked event loop does not start more calls, but waiting does", async (
 
 test("an expiry is a loss only if the holder had not finished", async (t) => {
   const block = mockBlocking(t);
-  const { locks: [queued, expired, late], fillWindow } = await acquireBehindOthers("queued", "expired", "late");
+  const { agent, locks: [queued, late], fillWindow } = await acquireBehindOthers("queued", "late");
+  const expired = await agent.acquire("expired", { ttl: 3000 });
   const others = fillWindow();
   const inTime = [release(queued), release(expired)];
   block(ttl);
-  removeFromRedis(expired); // the Redis server's clock has not advanced
+  execFileSync("sleep", ["3.1"]); // the agent and Redis have the real clock
   assert.deepEqual(await Promise.all([...inTime, release(late)]), ["released", "released", "LockLost"]);
   assert.deepEqual([queued, expired, late].map((lock) => lock.signal.aborted), [false, false, true]);
   await others;
@@ -68,6 +69,15 @@ test("a queued release reports a lock that was taken away during synchronous wor
   const others = fillWindow();
   assert.deepEqual(await Promise.all([release(taken), release(kept)]), ["LockLost", "released"]);
   await others;
+});
+
+test("a forced release is a loss even if it is read after the deadline", async (t) => {
+  const block = mockBlocking(t);
+  const lock = await new Agent().acquire("forced", { ttl });
+  removeFromRedis(lock);
+  const outcome = release(lock);
+  block(ttl);
+  assert.equal(await outcome, "LockLost");
 });
 
 test("a release still reports a loss after the event loop was blocked beyond its timeout", async (t) => {
