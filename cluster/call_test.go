@@ -67,11 +67,11 @@ func TestEventKeepsItsIdentityAfterAMove(t *testing.T) {
 				want = 0 // omitted from the original to save space
 			}
 			if e.Call.From != want || e.Call.Number != 1 {
-				t.Errorf("call %d from %v, want 1 from %v", e.Call.Number, e.Call.From, want)
+				t.Errorf("event has Call.Number = %d and Call.From = %v, want 1 and %v", e.Call.Number, e.Call.From, want)
 			}
 		}
 		if calls != 2 {
-			t.Errorf("%d events, want one from each instance", calls)
+			t.Errorf("got %d Called events, want 2: one before and one after the sender's new session", calls)
 		}
 	})
 }

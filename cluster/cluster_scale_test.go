@@ -146,7 +146,7 @@ func scale(t *testing.T, w *world, n int) {
 	t.Logf("one silent: out of the first view after %v, of every view after %v", first, last)
 	time.Sleep(30 * time.Second)
 	if b := falseAccusations(ps, fmt.Sprintf("p%03d", n/3), fmt.Sprintf("p%03d", 2*n/3), fmt.Sprintf("p%03d", 2*n/3+1)); len(b) > 0 {
-		t.Errorf("%d views changed for no reason, the first: %s", len(b), b[0])
+		t.Errorf("%d views changed unexpectedly, want none; first change: %s", len(b), b[0])
 	}
 	if n > 128 {
 		return

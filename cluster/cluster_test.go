@@ -326,7 +326,7 @@ func TestNameConflictLeavesOnlyOriginalEligible(t *testing.T) {
 		for _, o := range everybody {
 			ms := o.View().Lookup("p04")
 			if !ms[0].Eligible() || ms[1].Eligible() || ms[0].Instance != ps[4].Self().Instance {
-				t.Errorf("%s: want the first eligible and the second not: %+v", o.cfg.Name, ms)
+				t.Errorf("%s: Lookup(p04) = %+v, want the original member eligible and the duplicate ineligible", o.cfg.Name, ms)
 			}
 		}
 		twin.Close()
@@ -379,7 +379,7 @@ func TestEventsAreInOrder(t *testing.T) {
 		time.Sleep(30 * time.Second)
 		for i, e := range ps[0].events() {
 			if first := ps[0].events()[0].Seq; e.Seq != first+uint64(i) {
-				t.Fatalf("event %d has sequence number %d, and the first %d, want consecutive numbers", i+1, e.Seq, first)
+				t.Fatalf("event %d has Seq %d and the first event has Seq %d, want consecutive numbers", i+1, e.Seq, first)
 			}
 		}
 		last := ps[0].events()[len(ps[0].events())-1].Seq

@@ -136,7 +136,7 @@ func TestTagsAndServicesAreCopied(t *testing.T) {
 	services[0].Meta["k"] = "changed"
 	m := c.Self()
 	if m.Tags["a"] != "1" || m.Services[0].Name != "web" || m.Services[0].Tags[0] != "v1" || m.Services[0].Meta["k"] != "v" {
-		t.Errorf("the View shows what the caller changed afterwards: %v %+v", m.Tags, m.Services)
+		t.Errorf("View has tags %v and services %+v, want them unaffected by the caller's later edits", m.Tags, m.Services)
 	}
 	c.withLoop(func() {
 		if err := c.SetTags(map[string]string{"b": "2"}); err != nil {
@@ -188,7 +188,7 @@ func TestViewsStaySorted(t *testing.T) {
 		t.Errorf("%d members, want %d", len(v.Members), len(c.publisher.table))
 	}
 	if len(before.Members) != len(old) || !slices.EqualFunc(before.Members, old, func(a, b Member) bool { return a.Instance == b.Instance && a.State == b.State }) {
-		t.Error("a View that was published has changed")
+		t.Error("a published View was modified, want it immutable")
 	}
 }
 
@@ -292,7 +292,7 @@ func TestDepartedMembersDoNotBlockNewcomer(t *testing.T) {
 	c.withLoop(func() {
 		d.NotifyMsg(core.AppendRecords(nil, core.FrameTable, core.ID(testInstance(1)), recs))
 		if err := d.NotifyAlive(alive(nodeName(late.Name, Instance(late.ID)), late.Addr.Addr().String(), 7946, wire.AppendMeta(nil))); err != nil {
-			t.Errorf("a newcomer is refused: %v", err)
+			t.Errorf("NotifyAlive(newcomer) = %v, want nil", err)
 		}
 		d.NotifyMsg(core.AppendRecords(nil, core.FrameGossip, late.ID, []core.Record{late}))
 	})

@@ -34,7 +34,7 @@ func TestOverloadedPeerMarksNoNewLinksUDPBlocked(t *testing.T) {
 	} {
 		blocked, fresh := f.update(links(step.silent), step.busy, find)
 		if len(blocked) != step.blocked || len(fresh) != step.fresh || f.blockedEverywhere() != step.everywhere {
-			t.Errorf("step %d: %d blocked, %d of them new, everywhere %v; want %+v", i, len(blocked), len(fresh), f.blockedEverywhere(), step)
+			t.Errorf("step %d: %d links are UDP-blocked (%d newly), blockedEverywhere() = %v, want %+v", i, len(blocked), len(fresh), f.blockedEverywhere(), step)
 		}
 	}
 }

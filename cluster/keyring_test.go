@@ -62,7 +62,7 @@ func requireRotated(t *testing.T, r cluster.KeyReport, err error, members int, a
 		t.Error(err)
 	}
 	if len(r.Members) != members || !slices.Equal(r.Absent, absent) {
-		t.Errorf("report of %d members, absent %q, want %d and %q", len(r.Members), r.Absent, members, absent)
+		t.Errorf("KeyReport has %d members and Absent = %q, want %d and %q", len(r.Members), r.Absent, members, absent)
 	}
 }
 
@@ -80,7 +80,7 @@ func TestRotate(t *testing.T) {
 			t.Errorf("report has key %s and Until = %v, want the new key and about 10 minutes from now", r.Fingerprint, r.Until)
 		}
 		if !haveKeys(ps, "9 7*")() {
-			t.Errorf("keys of p00 after Rotate = %q, want 9 7* on every member", keysOf(ps[0]))
+			t.Errorf("keys of p00 after Rotate = %q, want \"9 7*\" (new key, expiring old key) on every member", keysOf(ps[0]))
 		}
 		for _, m := range r.Members {
 			if !slices.Equal(m.Keys, []string{cluster.Fingerprint(newKey), cluster.Fingerprint(testKey)}) {
@@ -91,7 +91,7 @@ func TestRotate(t *testing.T) {
 		r, err = ps[7].Rotate(t.Context(), newKey)
 		requireRotated(t, r, err, 10)
 		if !haveKeys(ps, "9 7*")() {
-			t.Errorf("keys of p00 after a repeated Rotate = %q, want 9 7* on every member", keysOf(ps[0]))
+			t.Errorf("keys of p00 after a repeated Rotate = %q, want \"9 7*\" (new key, expiring old key) on every member", keysOf(ps[0]))
 		}
 		if s := ps[0].Stats(); !s.Encrypted || s.KeyFingerprint != cluster.Fingerprint(newKey) {
 			t.Errorf("Encrypted = %v, KeyFingerprint = %s, want true and the new key", s.Encrypted, s.KeyFingerprint)
@@ -101,11 +101,11 @@ func TestRotate(t *testing.T) {
 
 		time.Sleep(9 * time.Minute)
 		if !haveKeys(ps, "9 7*")() {
-			t.Errorf("keys of p00 within the grace period = %q, want 9 7* on every member", keysOf(ps[0]))
+			t.Errorf("keys of p00 within the grace period = %q, want \"9 7*\" (new key, expiring old key) on every member", keysOf(ps[0]))
 		}
 		time.Sleep(time.Minute + 5*time.Second)
 		if !haveKeys(ps, "9")() {
-			t.Errorf("keys of p00 after the grace period = %q, want only 9 on every member", keysOf(ps[0]))
+			t.Errorf("keys of p00 after the grace period = %q, want only key 9 on every member", keysOf(ps[0]))
 		}
 		if b := falseAccusations(append(ps, late)); len(b) > 0 {
 			t.Error(strings.Join(b, "\n"))
@@ -298,7 +298,7 @@ func TestInstallUseAndRemoveKeyReachAllMembers(t *testing.T) {
 		r, err = ps[2].UseKey(t.Context(), cluster.Fingerprint(newKey))
 		requireRotated(t, r, err, 4)
 		if !haveKeys(ps, "9 7*")() {
-			t.Errorf("keys of p00 after UseKey = %q, want 9 7* on every member", keysOf(ps[0]))
+			t.Errorf("keys of p00 after UseKey = %q, want \"9 7*\" (new key, expiring old key) on every member", keysOf(ps[0]))
 		}
 		r, err = ps[0].ListKeys(t.Context())
 		requireRotated(t, r, err, 4)
@@ -310,7 +310,7 @@ func TestInstallUseAndRemoveKeyReachAllMembers(t *testing.T) {
 		r, err = ps[3].RemoveKey(t.Context(), cluster.Fingerprint(testKey))
 		requireRotated(t, r, err, 4)
 		if !haveKeys(ps, "9")() {
-			t.Errorf("keys of p00 after RemoveKey = %q, want only 9 on every member", keysOf(ps[0]))
+			t.Errorf("keys of p00 after RemoveKey = %q, want only key 9 on every member", keysOf(ps[0]))
 		}
 		if _, err := ps[0].UseKey(t.Context(), cluster.Fingerprint(testKey)); !errors.Is(err, cluster.ErrUnknownKey) {
 			t.Errorf("UseKey(unknown key) = %v, want ErrUnknownKey", err)
@@ -602,14 +602,14 @@ func TestKeyFileTracksRotationAndExpiry(t *testing.T) {
 		again := w.start("p02", 2, seeds(0), keyedByFile(t, file(2)))
 		w.within(time.Second, "the member is alive again", func() bool { return again.View().Count(cluster.Alive) == 3 })
 		if got := keysOf(again); got != "9 7*" {
-			t.Errorf("keys after a restart: %q, want 9 7*", got)
+			t.Errorf("keys after a restart = %q, want \"9 7*\" (new key, expiring old key)", got)
 		}
 		if until := time.Until(again.Keys()[1].Until); until > 9*time.Minute+time.Second {
 			t.Errorf("after a restart the old key expires in %v, want at most 9m", until)
 		}
 		time.Sleep(10 * time.Minute)
 		if got := keysOf(again); got != "9" {
-			t.Errorf("keys after the grace period: %q, want only 9", got)
+			t.Errorf("keys after the grace period = %q, want only key 9", got)
 		}
 		data, err := os.ReadFile(file(2))
 		if err != nil || strings.Contains(string(data), "until") {
@@ -632,11 +632,11 @@ func TestUnwritableKeyFileCausesWarning(t *testing.T) {
 				want = "key file was not rewritten"
 			}
 			if !strings.Contains(m.Note, want) {
-				t.Errorf("%s notes %q, want %q", m.Name, m.Note, want)
+				t.Errorf("Note for member %s = %q, want it to contain %q", m.Name, m.Note, want)
 			}
 		}
 		if keysOf(bad) != "9 7*" {
-			t.Errorf("keys of the member with the unwritable file = %q, want 9 7*", keysOf(bad))
+			t.Errorf("keys of the member with the unwritable file = %q, want \"9 7*\" (new key, expiring old key)", keysOf(bad))
 		}
 		if !slices.ContainsFunc(bad.Stats().Warnings, func(w cluster.Warning) bool { return w.Code == "key_file" }) {
 			t.Error("Stats has no key_file warning, want one")
@@ -675,7 +675,7 @@ func TestRotationNeedsNewKeyInReadOnlyKeyFile(t *testing.T) {
 		want := func(when, keys string, warned bool) {
 			t.Helper()
 			if keysOf(ps[0]) != keys || keysOf(ps[1]) != keys {
-				t.Errorf("%s: keys %q and %q, want %q", when, keysOf(ps[0]), keysOf(ps[1]), keys)
+				t.Errorf("%s: the two members have the keys %q and %q, want %q on both", when, keysOf(ps[0]), keysOf(ps[1]), keys)
 			}
 			if got := slices.ContainsFunc(ps[1].Stats().Warnings, func(w cluster.Warning) bool { return w.Code == "key_file" }); got != warned {
 				t.Errorf("%s: key_file warning present = %v, want %v", when, got, warned)
@@ -798,7 +798,7 @@ func TestRotateOnLoopback(t *testing.T) {
 	time.Sleep(2 * time.Second)
 	for _, c := range append(cs[:3:3], back) {
 		if n := c.View().Count(cluster.Alive); n != 4 {
-			t.Errorf("%s sees %d alive, want 4", c.Self().Name, n)
+			t.Errorf("%s sees %d members alive, want 4", c.Self().Name, n)
 		}
 	}
 }
@@ -856,7 +856,7 @@ func TestMemberWithOnlyARemovedKeyIsExcluded(t *testing.T) {
 		}
 		for _, p := range ps {
 			if lines := falseAccusations([]*peer{p}, "out"); len(lines) > 0 {
-				t.Errorf("false accusations: %q", lines)
+				t.Errorf("healthy members were suspected or declared failed: %q, want none", lines)
 			}
 			if !gone(p, "out") {
 				t.Errorf("ten minutes after RemoveKey, %s sees %s, want the member named out to be ineligible", p.cfg.Name, formatView(p.View()))

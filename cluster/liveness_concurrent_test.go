@@ -56,7 +56,7 @@ func TestSimultaneousCrashesAreDetectedQuickly(t *testing.T) {
 				}
 				for _, o := range rest {
 					if n := o.View().Count(cluster.Alive); n != len(rest) {
-						t.Errorf("%s sees %d alive, want %d", o.cfg.Name, n, len(rest))
+						t.Errorf("%s sees %d members alive, want %d", o.cfg.Name, n, len(rest))
 					}
 				}
 			})

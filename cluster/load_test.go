@@ -19,7 +19,7 @@ func TestLoadsAreBounded(t *testing.T) {
 			got = -1
 		}
 		if got != want {
-			t.Errorf("load of %d: got %v, want %v", id, got, want)
+			t.Errorf("load of member %d = %v, want %v", id, got, want)
 		}
 	}
 	// An older load does not replace a newer one, even if it arrives later.

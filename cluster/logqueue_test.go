@@ -57,7 +57,7 @@ func TestLogQueueDropsAndCounts(t *testing.T) {
 		i := strings.Index(text, "line 7\n")
 		j := strings.Index(text, "line 8\n")
 		if i < 0 || j < i {
-			t.Errorf("out of order: line 7 at %d, line 8 at %d", i, j)
+			t.Errorf("\"line 7\" is at log offset %d and \"line 8\" at %d, want both present and in order", i, j)
 		}
 		if strings.Count(text, "log lines dropped") != 1 || !strings.Contains(text, "lines=499") {
 			t.Errorf("the log ends with %s, want one notice of 499 dropped lines", text[max(0, len(text)-200):])

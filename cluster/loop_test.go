@@ -41,7 +41,7 @@ func TestOwnChangeIsShownAtOnce(t *testing.T) {
 				t.Error(err)
 			}
 			if got := c.Self().Tags["n"]; got != want {
-				t.Errorf("SetTags(n=%s) has returned, and the View shows n=%q", want, got)
+				t.Errorf("after SetTags(n=%s) returned, the View shows n=%q, want the new value", want, got)
 			}
 		}
 	})

@@ -62,6 +62,6 @@ func TestPackMergesGossipForEachRecipient(t *testing.T) {
 		t.Errorf("pack() = %q, want %q", got, want)
 	}
 	if records != 20 {
-		t.Errorf("%d of 20 long records are sent", records)
+		t.Errorf("pack() kept %d of 20 long records, want all", records)
 	}
 }

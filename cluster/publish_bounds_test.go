@@ -16,10 +16,10 @@ func TestEventsBehindABlockedCallbackAreBounded(t *testing.T) {
 	pb.changed = append(pb.changed, memberKey{self.Name, self.Instance})
 	c.runQueuedTasks()
 	if len(pb.queue) != maxQueuedEvents || pb.droppedEvents.Load() != 7 {
-		t.Fatalf("%d events wait and %d were dropped, want %d and 7", len(pb.queue), pb.droppedEvents.Load(), maxQueuedEvents)
+		t.Fatalf("%d events are queued and %d were dropped, want %d and 7", len(pb.queue), pb.droppedEvents.Load(), maxQueuedEvents)
 	}
 	if last := pb.queue[maxQueuedEvents-1].Seq; last != c.View().Index {
-		t.Errorf("the last event is %d, want the newest, %d", last, c.View().Index)
+		t.Errorf("the last queued event has Seq %d, want %d (View.Index)", last, c.View().Index)
 	}
 }
 
@@ -30,7 +30,7 @@ func TestDroppedGossipIsCounted(t *testing.T) {
 		c.receiver.handleUrgent(news)
 	}
 	if got := c.dropped.Load(); got != 3 {
-		t.Errorf("%d counted as dropped, want 3", got)
+		t.Errorf("dropped gossip counter = %d, want 3", got)
 	}
 }
 
@@ -42,7 +42,7 @@ func TestMemberGossipBeforeFirstTableIsApplied(t *testing.T) {
 	c.loop.handle(task{batch: []core.Input{core.Table{From: testRec(1).ID, Records: []core.Record{testRec(1)}}}})
 	for i, want := range map[int]bool{1: true, 5: true, 9: false} {
 		if _, known := c.loop.core.Lookup(testRec(i).ID); known != want {
-			t.Errorf("member %d is known: %v, want %v", i, known, want)
+			t.Errorf("Lookup(member %d) found = %v, want %v", i, known, want)
 		}
 	}
 }

@@ -255,7 +255,7 @@ func TestStoredRecordsRetainNoExtraMemory(t *testing.T) {
 			c.runQueuedTasks()
 		}
 		if each := (heap() - before) / n; each > 2*wire.MaxRecord {
-			t.Errorf("%s: a record of %d bytes retains %d, want at most 2*MaxRecord", tt.name, len(tt.body), each)
+			t.Errorf("%s: a record of %d bytes retains %d bytes, want at most 2*MaxRecord", tt.name, len(tt.body), each)
 		}
 		if number, _ := c.loop.core.Body(core.ID(testInstance(n))); number != 2 {
 			t.Errorf("%s: the record is not accepted", tt.name)

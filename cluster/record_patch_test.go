@@ -113,7 +113,7 @@ func TestJoinedWaitsForAllServices(t *testing.T) {
 		late := w.start("late", members, seeds(0))
 		w.within(20*time.Second, "the new member has joined", func() bool { return late.Stats().Joined })
 		if got := servicesKnown(late); got != members*services {
-			t.Errorf("joined with %d of %d services", got, members*services)
+			t.Errorf("the newcomer reported Joined with %d of %d services known, want all", got, members*services)
 		}
 	})
 }

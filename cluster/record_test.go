@@ -219,7 +219,7 @@ func TestOversizedOrInvalidRecordIsRejected(t *testing.T) {
 			{"more than 64 KiB", func() error { return p.SetServices(huge) }, "the limit is 65536"},
 		} {
 			if err := tt.do(); err == nil || !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("%s: got %v, want %q in it", tt.what, err, tt.want)
+				t.Errorf("%s: error = %v, want it to contain %q", tt.what, err, tt.want)
 			}
 			if m := p.Self(); m.Tags["zone"] != "a" || len(m.Tags) != 1 || len(m.Services) != 0 {
 				t.Errorf("%s: the rejected change took effect; tags = %v", tt.what, m.Tags)

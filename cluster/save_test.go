@@ -295,7 +295,7 @@ func TestAbsentPeerIsForgottenByRunningTime(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		a.Close()
 		if knows() {
-			t.Error("b is remembered though this peer ran for six minutes without it")
+			t.Error("member b is still known after this peer ran for six minutes without it, want b forgotten")
 		}
 	})
 }

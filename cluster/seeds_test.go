@@ -157,7 +157,7 @@ func TestClusterWideSeedRetriesAreLimited(t *testing.T) {
 		dns.asked.Store(0)
 		time.Sleep(20 * time.Second)
 		if n := dns.asked.Load(); n < 160 || n > 250 {
-			t.Errorf("%d tries in 20 s, want about 200", n)
+			t.Errorf("got %d seed lookups in 20 s, want about 200", n)
 		}
 	})
 }
@@ -244,7 +244,7 @@ func TestSelfSeedErrorClearsWhenAPeerJoins(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			got := a.Stats().Seeds
 			if len(got) != 1 || got[0].Err == nil || strings.Contains(got[0].Err.Error(), "itself") != tt.isSelf {
-				t.Errorf("%s, alone: Seeds = %v, want one seed with an error, about the peer itself = %v", tt.addrs, got, tt.isSelf)
+				t.Errorf("%s, alone: Seeds = %v, want one seed with an error (containing \"itself\" = %v)", tt.addrs, got, tt.isSelf)
 			}
 			b := w.start("b", 1, seeds(0))
 			w.within(5*time.Second, "b joins a", func() bool { return a.Stats().Joined })

@@ -68,7 +68,7 @@ func TestChangeGivesSameResultAsSet(t *testing.T) {
 				for _, key := range names("key", 200) {
 					got, _ := s.NextFor(key)
 					if want, _ := fresh.NextFor(key); got != want {
-						t.Fatalf("%s: %s belongs to %v, want %v", name, key, got, want)
+						t.Fatalf("%s: NextFor(%s) = %v, want %v as on a new selector", name, key, got, want)
 					}
 				}
 			}
@@ -118,7 +118,7 @@ func TestSlowStartBeginsAndEnds(t *testing.T) {
 		set(s, "old", "new")
 		for _, want := range [][2]int{{70, 130}, {550, 550}} {
 			if got := strings.Count(sequence(t, 1100, s.Next), "new"); got < want[0] || got > want[1] {
-				t.Errorf("the new peer got %d of 1100 turns, want %d to %d", got, want[0], want[1])
+				t.Errorf("the new peer got %d of 1100 picks, want %d to %d", got, want[0], want[1])
 			}
 			if got := testing.AllocsPerRun(10, func() { _, _ = s.Next() }); got != 0 {
 				t.Errorf("Next allocates %v times, want 0", got)
@@ -159,6 +159,6 @@ func TestLargeSetUpdatesAndFreesValues(t *testing.T) {
 	s.Change(nil, []string{"p400"})
 	runtime.GC()
 	if kept := removed.Value() != nil; s.Len() != 1099 || kept {
-		t.Errorf("got %d peers, removed one kept: %v; want 1099, false", s.Len(), kept)
+		t.Errorf("Len() = %d, removed peer still in memory = %v, want 1099 and false", s.Len(), kept)
 	}
 }

@@ -116,7 +116,7 @@ func TestCursorFollowsWeights(t *testing.T) {
 			turns[p.name]++
 		}
 		if got := []int{turns["b0"], turns["b1"], turns["b2"]}; !slices.Equal(got, weights) {
-			t.Errorf("got %v turns in one period, want %v", got, weights)
+			t.Errorf("picks per peer in one period = %v, want the weights %v", got, weights)
 		}
 	}
 }
@@ -186,7 +186,7 @@ func TestIdleCursorDoesNotRetainLaterUpdates(t *testing.T) {
 			s.Set(peers)
 		}
 		if kept := int64(heap()) - int64(before); kept > 2<<20 {
-			t.Errorf("%v: an idle cursor keeps %d KiB after 500 updates of 1,000 peers, want what one update takes", policy, kept>>10)
+			t.Errorf("%v: an idle cursor retains %d KiB after 500 updates of 1,000 peers, want about the size of one update", policy, kept>>10)
 		}
 		if _, err := c.Next(); err != nil { // keeps the cursor alive until here
 			t.Error(err)

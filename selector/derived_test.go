@@ -21,7 +21,7 @@ func TestWhere(t *testing.T) {
 		t.Error("Where with the same name returned a new selector, want the cached one")
 	}
 	if w.With(selector.RoundRobin) != w {
-		t.Error("With gives a new selector for the same policy")
+		t.Error("With(same policy) returned a new selector, want the existing selector")
 	}
 	both := w.Where("above 4", func(p string) bool { return p > "p4" })
 	expect(t, "filter of a filter", pickedPeers(t, both, 50, itself), "p6", "p8")
@@ -121,7 +121,7 @@ func TestViewsStartAtDifferentPeers(t *testing.T) {
 	}
 	for _, p := range []string{"a", "b", "c", "d"} {
 		if got[p] < 70 || got[p] > 130 {
-			t.Errorf("the first turns of 400 views: %v, want about 100 each", got)
+			t.Errorf("first picks of 400 views, counted by peer = %v, want about 100 each", got)
 		}
 	}
 }

@@ -128,7 +128,7 @@ func TestExplainShares(t *testing.T) {
 			}
 			slices.Sort(shares)
 			if got := strings.Join(shares, " "); got != c.want {
-				t.Errorf("%s: got %q percent, want %q", c.rule, got, c.want)
+				t.Errorf("%s: Explain() shares in percent = %q, want %q", c.rule, got, c.want)
 			}
 		})
 	}

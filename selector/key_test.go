@@ -162,7 +162,7 @@ func TestKeysSpreadEvenly(t *testing.T) {
 		}
 		t.Logf("%d peers have %.2f to %.2f of their share", n, least, most)
 		if len(shares) != n || least < 0.85 || most > 1.15 {
-			t.Errorf("%d of %d peers have %.2f to %.2f of their share, want 0.85 to 1.15", len(shares), n, least, most)
+			t.Errorf("%d of %d peers got keys, with %.2f to %.2f times their fair share, want all peers and 0.85 to 1.15", len(shares), n, least, most)
 		}
 	}
 }

@@ -229,7 +229,7 @@ func TestFastestAvoidsOneUnhealthyServer(t *testing.T) {
 			t.Logf("%-12v %-16s p50 %v, p99 %v, failed %.4f, the sick one's share %.3f", p, f.name, o.p50, o.p99, o.failed, o.share)
 		}
 		if float64(fastest.p99) > 1.15*float64(base.p99) || fastest.failed > 0.001 {
-			t.Errorf("%s: got p99 %v and %.4f failed, want at most 1.15 × %v", f.name, fastest.p99, fastest.failed, base.p99)
+			t.Errorf("%s: Fastest has p99 = %v and failure rate = %.4f, want at most 1.15 × %v and 0.001", f.name, fastest.p99, fastest.failed, base.p99)
 		}
 		if f.errors == 0 && roundRobin.p99 < 3*fastest.p99 {
 			t.Errorf("%s: round robin has a p99 of only %v, want at least 3 times that of Fastest", f.name, roundRobin.p99)
@@ -246,7 +246,7 @@ func TestOccasionalErrorsDoNotOverloadServers(t *testing.T) {
 		got := trial{p, 0.85, fault{errors: 0.05}, servers, 0}.run(t)
 		t.Logf("%v: healthy p99 %v; with 5 %% of errors %v, %.4f failed", p, base.p99, got.p99, got.failed)
 		if float64(got.p99) > 1.3*float64(base.p99) || got.failed > 0.001 {
-			t.Errorf("%v: got p99 %v and %.4f failed with 5 %% of errors, want about %v and 0.0001", p, got.p99, got.failed, base.p99)
+			t.Errorf("%v: p99 = %v, failure rate = %.4f with 5%% server errors, want at most 1.3 × %v and 0.001", p, got.p99, got.failed, base.p99)
 		}
 	}
 }
@@ -296,7 +296,7 @@ func TestReportedLoad(t *testing.T) {
 					most = 0.5
 				}
 				if float64(with.p99) > most*float64(without.p99) {
-					t.Errorf("%v at %v, %s: got p99 %v with reports, want at most %v × %v", p, load, f.name, with.p99, most, without.p99)
+					t.Errorf("%v at load %v, %s: p99 with load reports = %v, want at most %v × %v (the p99 without reports)", p, load, f.name, with.p99, most, without.p99)
 				}
 			}
 		}

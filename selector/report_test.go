@@ -142,7 +142,7 @@ func TestStrained(t *testing.T) {
 				s.Report("a", nil, c.latency)
 			}
 			if got := s.Strained(); got != c.want {
-				t.Errorf("step %d, %v for %v: got strained %v, want %v", i, c.latency, c.lasts, got, c.want)
+				t.Errorf("step %d, latency %v for %v: Strained() = %v, want %v", i, c.latency, c.lasts, got, c.want)
 			}
 		}
 	})

@@ -133,7 +133,7 @@ func TestSortMarks(t *testing.T) {
 			}
 			want := slices.SortedFunc(slices.Values(marks), compareMarks)
 			if got := sortMarks(marks); !slices.Equal(got, want) {
-				t.Errorf("%d marks below %d are not sorted", n, 2*width)
+				t.Errorf("sortMarks(%d marks with positions below %d) differs from slices.SortedFunc", n, 2*width)
 			}
 		}
 	}

@@ -42,7 +42,7 @@ func TestOneLatencyOutlierHasNoLastingEffect(t *testing.T) {
 				}
 			}
 			if strained > 0 || avoided > most {
-				t.Errorf("after %d requests: strained for %v, and avoided for %v; want 0 and at most %v", after, strained, avoided, most)
+				t.Errorf("after %d requests: Strained() was true for %v and the peer was avoided for %v, want 0 and at most %v", after, strained, avoided, most)
 			}
 		})
 	}

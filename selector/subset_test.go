@@ -63,7 +63,7 @@ func TestSubset(t *testing.T) {
 			top = max(top, n)
 		}
 		if len(pairs) != c.clients*c.k {
-			t.Errorf("%+v: got %d pairs, want %d for each client", c, len(pairs), c.k)
+			t.Errorf("%+v: got %d client-peer pairs in total, want %d for each client", c, len(pairs), c.k)
 		}
 		if got := float64(top) / mean; got > c.most {
 			t.Errorf("%+v: the busiest peer has %.2f times the mean number of clients, want at most %v", c, got, c.most)

@@ -271,7 +271,7 @@ func TestTiersAreSelectedInOrder(t *testing.T) {
 		_, err := s.Take(selector.Want{Exclude: tried})
 		var none *selector.NoMatchError
 		if !errors.Is(err, selector.ErrNoMatch) || errors.Is(err, selector.ErrNoPeers) || !errors.As(err, &none) || *none != (selector.NoMatchError{Peers: 5, Matching: 5}) {
-			t.Errorf("got %v when all are excluded, want a NoMatchError of 5", err)
+			t.Errorf("Take() with all peers excluded = %v, want NoMatchError{Peers: 5, Matching: 5}", err)
 		}
 	})
 }
@@ -308,11 +308,11 @@ func TestSelfRules(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself, Self: "me", SelfRule: c.rule})
 		s.Set(c.peers)
 		if s.Len() != c.length {
-			t.Errorf("rule %d with %q: got Len %d, want %d", c.rule, c.peers, s.Len(), c.length)
+			t.Errorf("SelfRule %d with peers %q: Len() = %d, want %d", c.rule, c.peers, s.Len(), c.length)
 		}
 		if c.want == nil {
 			if _, err := s.Next(); !errors.Is(err, selector.ErrNoMatch) {
-				t.Errorf("rule %d with %q: got %v, want ErrNoMatch", c.rule, c.peers, err)
+				t.Errorf("SelfRule %d with peers %q: Next() error = %v, want ErrNoMatch", c.rule, c.peers, err)
 			}
 			continue
 		}
@@ -353,7 +353,7 @@ func TestSlowStart(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if got := pickedPeers(t, s, 10, itself); len(got) != 10 {
-			t.Errorf("got %d peers in ten turns at the end, want 10", len(got))
+			t.Errorf("got %d peers in ten picks at the end, want 10", len(got))
 		}
 	})
 }
@@ -383,7 +383,7 @@ func TestSlowStartAppliesWhenNewPeersDominate(t *testing.T) {
 				}
 			}
 			if math.Abs(got-tt.want) > 0.03 {
-				t.Errorf("%d new peers of weight %d: the old one has %.3f of the turns, want %.3f", tt.newcomers, tt.weight, got, tt.want)
+				t.Errorf("with %d new peers of weight %d, the original peer got %.3f of the picks, want %.3f", tt.newcomers, tt.weight, got, tt.want)
 			}
 		}
 	})
@@ -660,7 +660,7 @@ func TestExcludedShareIsSpreadOverAllPeers(t *testing.T) {
 				fmt.Sscanf(st.ID, "b%d", &i)
 				want := c.want[i]
 				if got := taken[st.ID]; got < want-c.within || got > want+c.within {
-					t.Errorf("%s was taken %d times, want %d", st.ID, got, want)
+					t.Errorf("Take picked %s %d times, want %d", st.ID, got, want)
 				}
 				if got := ordered[st.ID]; got < want-c.within || got > want+c.within {
 					t.Errorf("%s came first %d times, want %d", st.ID, got, want)
@@ -697,7 +697,7 @@ func TestSetLoads(t *testing.T) {
 			want = 0
 		}
 		if math.Abs(float64(n-want)) > 200 {
-			t.Errorf("%s has %d turns, want about %d", id, n, want)
+			t.Errorf("%s has %d picks, want about %d", id, n, want)
 		}
 	}
 	s.SetLoads(func(string) (float64, bool) { return 0, false })
@@ -768,7 +768,7 @@ func TestLeastLoadedScalesInFlightByReportedLoad(t *testing.T) {
 		s := ofLetters(selector.Config[string]{Policy: policy}, "a1 b1")
 		s.SetLoads(func(p string) (float64, bool) { return map[string]float64{"b": 1}[p], true })
 		if got := strings.Count(sequence(t, 300, taking(s, selector.Want{})), "b"); got < want[0] || got > want[1] {
-			t.Errorf("%v: the busy peer got %d of 300 turns, want %d to %d", policy, got, want[0], want[1])
+			t.Errorf("%v: the busy peer got %d of 300 picks, want %d to %d", policy, got, want[0], want[1])
 		}
 	}
 }

@@ -21,6 +21,6 @@ func TestNextWaitDoesNotWaitForSet(t *testing.T) {
 			t.Errorf("NextWait() = %q, want anna", name)
 		}
 	case <-time.After(20 * time.Second):
-		t.Error("NextWait waits for Set although there is a peer")
+		t.Error("NextWait blocked on a concurrent Set, want it to return the available peer")
 	}
 }

@@ -102,7 +102,7 @@ func TestWeightedIsExactAndSmooth(t *testing.T) {
 		}
 		for _, b := range backends(weights...) {
 			if want := 10 * b.weight / common; turns[b.name] != want {
-				t.Errorf("%v: %s of weight %d got %d turns in ten periods, want %d", weights, b.name, b.weight, turns[b.name], want)
+				t.Errorf("%v: %s of weight %d got %d picks in ten periods, want %d", weights, b.name, b.weight, turns[b.name], want)
 			}
 			even := float64(sum) / float64(b.weight)
 			if float64(gap[b.name]) > 1.5*even+2 {
@@ -129,7 +129,7 @@ func TestWeightedHandlesExtremeWeights(t *testing.T) {
 		turns := tally(t, picks, s.Next)
 		for i, want := range c.want {
 			if got := float64(turns[fmt.Sprint("b", i)]) / picks; math.Abs(got-want) > 0.001 {
-				t.Errorf("%v: weight %d got %.4f of the turns, want %.4f", c.weights, c.weights[i], got, want)
+				t.Errorf("%v: weight %d got %.4f of the picks, want %.4f", c.weights, c.weights[i], got, want)
 			}
 		}
 		for i, w := range c.weights {
@@ -145,7 +145,7 @@ func TestStandbyPeersShareAllPicksWhenAlone(t *testing.T) {
 	s := weighted("me", backends(0, 0, -1))
 	for name, n := range tally(t, 300, s.Next) {
 		if n != 100 {
-			t.Errorf("%s got %d turns of 300, want 100", name, n)
+			t.Errorf("%s got %d picks of 300, want 100", name, n)
 		}
 	}
 	turn, err := s.Take(selector.Want{})
@@ -216,7 +216,7 @@ func TestWeightChangesStarveNoPeer(t *testing.T) {
 					wait := i - last[b.name]
 					most := (3*n+4)/2 + n
 					if wait > most {
-						t.Fatalf("members=%d every=%d pick %d: %s of weight %d has waited for %d turns, want at most %d", n, every, i, b.name, b.weight, wait, most)
+						t.Fatalf("members=%d every=%d pick %d: %s of weight %d has waited for %d picks, want at most %d", n, every, i, b.name, b.weight, wait, most)
 					}
 				}
 			}
@@ -286,7 +286,7 @@ func TestNewWeightedPeerGetsRandomPlace(t *testing.T) {
 		waits[wait(t, s, "b2")]++
 	}
 	if min(waits[1], waits[2], waits[3]) < 40 {
-		t.Errorf("got waits %v, want them spread from 1 to 3 turns", waits)
+		t.Errorf("histogram of picks until the new peer is selected = %v, want at least 40 each for 1, 2 and 3", waits)
 	}
 }
 
@@ -326,7 +326,7 @@ func TestWeightedStaysExactDuringConcurrentSet(t *testing.T) {
 	sets.Wait()
 	for i, w := range weights {
 		if got, want := total[fmt.Sprint("b", i)], w*4*20_000/20; got != want {
-			t.Errorf("b%d of weight %d got %d turns, want %d", i, w, got, want)
+			t.Errorf("b%d of weight %d got %d picks, want %d", i, w, got, want)
 		}
 	}
 }
@@ -343,7 +343,7 @@ func TestRandomPicksFollowWeights(t *testing.T) {
 			// Ties go to the first position drawn, so the result still follows the weights. The
 			// tolerance of 0.01 is six standard deviations.
 			if got := float64(turns[fmt.Sprint("b", i)]) / picks; math.Abs(got-w/8) > 0.01 {
-				t.Errorf("%v: weight %v got %.3f of the turns, want %.3f", p, w, got, w/8)
+				t.Errorf("%v: weight %v got %.3f of the picks, want %.3f", p, w, got, w/8)
 			}
 		}
 	}
@@ -368,7 +368,7 @@ func TestSetDoesNotRestartRandomSequence(t *testing.T) {
 	}
 	// Expect 300 picks per peer, with a standard deviation of 17.
 	if least < 200 || most > 400 || most-least < 30 {
-		t.Errorf("got %d to %d draws each, want about 300 and not all alike", least, most)
+		t.Errorf("the peers got %d to %d picks each, want 200 to 400 with a spread of at least 30", least, most)
 	}
 }
 

@@ -16,7 +16,7 @@ func TestUnfinishedBodyDelaysNothing(t *testing.T) {
 			t.Helper()
 			time.Sleep(time.Until(began.Add(at)))
 			if got := webStatus(t, c); got.Health != wantHealth || got.Output != wantOutput {
-				t.Errorf("after %v: got %s, %q; want %s, %q", at, got.Health, got.Output, wantHealth, wantOutput)
+				t.Errorf("after %v: health and output = %s, %q, want %s, %q", at, got.Health, got.Output, wantHealth, wantOutput)
 			}
 		}
 		expectAt(time.Second, checks.Passing, "answers 200 OK, but does not finish the body")

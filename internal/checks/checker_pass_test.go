@@ -35,7 +35,7 @@ func TestOnPassNeedsEveryProbe(t *testing.T) {
 		crashed := time.Now()
 		time.Sleep(15 * time.Second)
 		if got := latest.Load(); got == nil || !got.Before(crashed) {
-			t.Errorf("the last pass began at %v, want one before %v", got, crashed)
+			t.Errorf("last time reported to OnPass = %v, want a time before the crash at %v", got, crashed)
 		}
 	})
 }

@@ -130,7 +130,7 @@ func TestExplicitRiseCoversWarmUp(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if took := time.Since(firstPass); took < 35*time.Second || took > 45*time.Second {
-			t.Errorf("in rotation %v after the first pass, want four intervals", took)
+			t.Errorf("the service became healthy %v after its first passing probe, want about 40s (four intervals)", took)
 		}
 	})
 }

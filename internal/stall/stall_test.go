@@ -72,7 +72,7 @@ func TestDetector(t *testing.T) {
 		},
 	} {
 		if began, ended := stalledSeconds(tt.phases); began != tt.began || ended != tt.ended {
-			t.Errorf("%s: stalled from %d to %d, want %d to %d", name, began, ended, tt.began, tt.ended)
+			t.Errorf("%s: stall reported from second %d to second %d, want %d to %d", name, began, ended, tt.began, tt.ended)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func wantErr(t testing.TB, what string, err error, want string) {
 	}
 	for part := range strings.SplitSeq(want, "|") {
 		if !strings.Contains(err.Error(), part) {
-			t.Errorf("%s: %v, want %q in it", what, err, part)
+			t.Errorf("%s: error = %v, want it to contain %q", what, err, part)
 		}
 	}
 }

@@ -241,7 +241,7 @@ func TestSeedResolvesToABoundedRandomSample(t *testing.T) {
 	for range 20 {
 		addrs, err := resolveSeed(t, "crowd", dns)
 		if err != nil || len(addrs) != maxSeedAddrs {
-			t.Fatalf("%d addresses, %v, want %d", len(addrs), err, maxSeedAddrs)
+			t.Fatalf("Resolve() = %d addresses, %v, want %d addresses", len(addrs), err, maxSeedAddrs)
 		}
 		for _, a := range addrs {
 			seen[a] = true

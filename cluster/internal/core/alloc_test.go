@@ -47,9 +47,9 @@ func TestLargeTableIsLearnedWithoutFlooding(t *testing.T) {
 		return n
 	}
 	if got := wants(c.Step(now+time.Second, Tick{})); got != fetchBurst {
-		t.Errorf("asks for %d records in one tick, want %d", got, fetchBurst)
+		t.Errorf("the newcomer requested %d records in one tick, want %d", got, fetchBurst)
 	}
 	if got := wants(c.Step(now+2*time.Second, Tick{})); got != fetchBurst {
-		t.Errorf("asks for %d records in the next tick, want %d", got, fetchBurst)
+		t.Errorf("the newcomer requested %d records in the next tick, want %d", got, fetchBurst)
 	}
 }

@@ -55,7 +55,7 @@ func TestVerdictFanoutDependsOnClusterSize(t *testing.T) {
 		r.wait(crashObjectionWait)
 		to := slices.Compact(slices.Sorted(slices.Values(r.newsRecipients(r.subject.ID))))
 		if len(to) != want || !slices.Contains(to, r.subject.ID) {
-			t.Errorf("%d members: the verdict was sent to %d, want %d including the accused member", members, len(to), want)
+			t.Errorf("cluster of %d: the verdict was sent to %d members, want %d including the suspected member", members, len(to), want)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestNewNeighbourReceivesRecentChanges(t *testing.T) {
 		r.quiet[r.ringMemberAt(1).ID] = true
 		r.wait(silentAfter + TickEvery)
 		if (newsTo(r.sends, next, id) != nil) != want {
-			t.Errorf("%v after the change: replayed %v, want %v", after, !want, want)
+			t.Errorf("%v after the change: change sent to the new neighbour = %v, want %v", after, !want, want)
 		}
 	}
 }

@@ -40,7 +40,7 @@ func TestLosingMostPartnersMakesUnheardMembersSuspect(t *testing.T) {
 	}
 	for _, rec := range r.Table(nil) {
 		if doubted := rec.Cause != NoCause; rec.State != Alive || doubted != (rec.ID != heard && rec.ID != r.self.ID) {
-			t.Errorf("Table() has member %d as %v %v, want alive, with a cause only if it is unheard", rec.ID, rec.State, rec.Cause)
+			t.Errorf("Table() has member %d as %v %v, want alive, with a cause only if the member has been silent", rec.ID, rec.State, rec.Cause)
 		}
 	}
 	other := newFixture(t, 2)
@@ -53,7 +53,7 @@ func TestLosingMostPartnersMakesUnheardMembersSuspect(t *testing.T) {
 	clear(r.quiet)
 	r.wait(2 * TickEvery)
 	if in, _ := r.Shown(dead); in.ShownState != Alive || r.confidence.doubtSince != 0 {
-		t.Errorf("after all partners are heard again, the member is shown as %v, want alive and the view trusted", in.ShownState)
+		t.Errorf("after all neighbours are heard again, the member is shown as %v, want alive and the view trusted", in.ShownState)
 	}
 }
 
@@ -76,7 +76,7 @@ func TestPeerDoubtsViewWhenOnlyAThirdIsHeard(t *testing.T) {
 		r.hearOnly(r.watches.partners[:tt.heard]...)
 		r.wait(silentAfter + 4*TickEvery + maxFailedRollCalls*silenceObjectionWait)
 		if got := r.confidence.doubtSince > 0; got != tt.want {
-			t.Errorf("%d of %d partners heard: in doubt %v, want %v", tt.heard, len(r.watches.partners), got, tt.want)
+			t.Errorf("%d of %d neighbours responding: peer distrusts its view = %v, want %v", tt.heard, len(r.watches.partners), got, tt.want)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestPeerTrustsViewDespiteRefusedConnections(t *testing.T) {
 	}
 	r.wait(silentAfter + 2*TickEvery)
 	if r.confidence.doubtSince > 0 || len(r.watches.partners) != 6 {
-		t.Errorf("in doubt %v with %d partners, want no doubt with 6", r.confidence.doubtSince > 0, len(r.watches.partners))
+		t.Errorf("peer distrusts its view = %v with %d neighbours, want false with 6 neighbours", r.confidence.doubtSince > 0, len(r.watches.partners))
 	}
 }
 
@@ -114,7 +114,7 @@ func TestNewcomerWaitsForItsPartners(t *testing.T) {
 		r.hearOnly()
 		r.wait(tt.wait)
 		if doubt := r.confidence.doubtSince > 0; doubt != tt.doubt || r.Stats().CutOff != tt.cutOff {
-			t.Errorf("want %+v, got doubt = %v, cutOff = %v", tt, doubt, r.Stats().CutOff)
+			t.Errorf("case %+v: peer distrusts its view = %v, CutOff = %v, want the case's doubt and cutOff", tt, doubt, r.Stats().CutOff)
 		}
 	}
 }
@@ -133,7 +133,7 @@ func TestPeerTrustsViewWhileStreamsOpen(t *testing.T) {
 		join(5)
 		r.wait(time.Second)
 		if got := r.confidence.doubtSince > 0; got != want {
-			t.Errorf("%v after the first newcomer: in doubt %v, want %v", age, got, want)
+			t.Errorf("%v after the first newcomer: peer distrusts its view = %v, want %v", age, got, want)
 		}
 	}
 }
@@ -151,7 +151,7 @@ func TestRefutationRestartsStreamOpenTimeout(t *testing.T) {
 		}
 		r.wait(age)
 		if got := r.confidence.doubtSince > 0; got != want {
-			t.Errorf("%v after the refutations: in doubt %v, want %v", age, got, want)
+			t.Errorf("%v after the refutations: peer distrusts its view = %v, want %v", age, got, want)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func TestDoubtedMemberNeedsANewSignOfLife(t *testing.T) {
 	want := func(why string, id ID, want string) {
 		t.Helper()
 		if got := r.shownAs(id); got != want {
-			t.Errorf("%s: shown %q, want %q", why, got, want)
+			t.Errorf("%s: the member is shown as %q, want %q", why, got, want)
 		}
 	}
 	r.hearOnly(heard)
@@ -214,7 +214,7 @@ func TestPeerTrustsViewOncePartnersAreHeard(t *testing.T) {
 		}
 		r.wait(TickEvery)
 		if got := r.confidence.doubtSince == 0; got != ends {
-			t.Errorf("partners %s: view trusted again = %v, want %v", partners, got, ends)
+			t.Errorf("neighbours %s: view trusted again = %v, want %v", partners, got, ends)
 		}
 	}
 }
@@ -250,7 +250,7 @@ func TestIsolatedPeerMakesNoAccusations(t *testing.T) {
 	r.wait(silenceObjectionWait + 100*time.Millisecond)
 	for _, s := range r.sends {
 		if v, ok := s.Msg.(Vote); ok && v.Evidence.accuses() {
-			t.Errorf("the isolated peer accused member %d, want no accusations", v.About)
+			t.Errorf("the isolated peer voted against member %d, want no such vote", v.About)
 		}
 	}
 	for i := range 4 {
@@ -273,7 +273,7 @@ func TestIsolatedPeerMakesNoAccusations(t *testing.T) {
 	r.wait(recoverTicks * TickEvery)
 	for i := range 4 {
 		if in, _ := r.Shown(recOf(i).ID); in.ShownState != Alive {
-			t.Errorf("heard again: member %d is shown %v, want alive", i, in.ShownState)
+			t.Errorf("after the isolation ended, member %d is shown as %v, want alive", i, in.ShownState)
 		}
 	}
 	if r.self.State != Alive || r.self.Incarnation != 2 {
@@ -294,7 +294,7 @@ func TestIsolatedPeerEventuallyShowsOthersFailed(t *testing.T) {
 		for i := 1; i < members; i++ {
 			in, _ := r.Shown(recOf(i).ID)
 			if got := verdict(in.ShownState, in.ShownCause); got != want {
-				t.Fatalf("cut off for %v: member %d is shown %q, want %q", r.now-r.confidence.cutOffAt, i, got, want)
+				t.Fatalf("after %v of isolation, member %d is shown as %q, want %q", r.now-r.confidence.cutOffAt, i, got, want)
 			}
 		}
 		r.now += 3 * time.Second
@@ -310,7 +310,7 @@ func TestIsolatedPeerShowsSWIMVerdict(t *testing.T) {
 	r.wait(silentAfter + TickEvery)
 	r.step(SwimStatus{Peer: far, Dead: true})
 	if got := r.shownAs(far); got != "failed unreachable" || r.table.rows[far].State != Alive {
-		t.Errorf("shown %q, in the table %v, want failed unreachable and alive", got, r.table.rows[far].State)
+		t.Errorf("the member is shown as %q and is %v in the table, want failed unreachable and alive", got, r.table.rows[far].State)
 	}
 }
 
@@ -327,14 +327,14 @@ func TestIsolatedPeerActsOnlyOnRefusedConnections(t *testing.T) {
 		}
 		r.wait(degradedObjectionWait)
 		if r.subject.State != Alive || !r.confidence.cutOff {
-			t.Errorf("%d members: cut off %v, the member is %v in the table, want alive", members, r.confidence.cutOff, r.subject.State)
+			t.Errorf("cluster of %d: cutOff = %v, member state = %v, want true and alive", members, r.confidence.cutOff, r.subject.State)
 		}
 		if got := r.sentVotes(); len(got) > 0 {
-			t.Errorf("%d members: the isolated peer sent the votes %+v, want none", members, got)
+			t.Errorf("cluster of %d: the isolated peer sent the votes %+v, want none", members, got)
 		}
 		r.votes("rr")
 		if r.subject.State != Failed {
-			t.Errorf("%d members: %v after two refusals, want failed", members, r.subject.State)
+			t.Errorf("cluster of %d: member state after two refused connections = %v, want failed", members, r.subject.State)
 		}
 	}
 }
@@ -348,7 +348,7 @@ func TestPeerIsNotIsolatedAfterAllOthersLeave(t *testing.T) {
 		r.receiveOwnNews("1 left", recOf(i+1).ID)
 		r.wait(TickEvery)
 		if r.Stats().CutOff != want {
-			t.Errorf("%d of 2 have left: cut off %v, want %v", i+1, !want, want)
+			t.Errorf("after %d of the 2 other members left: CutOff = %v, want %v", i+1, !want, want)
 		}
 	}
 }
@@ -364,7 +364,7 @@ func TestPeerLogsAndRedialsWhenIsolationEnds(t *testing.T) {
 	r.wait(silentAfter)
 	r.wait(50 * time.Millisecond)
 	if !logged(LogWarn, "cut off") {
-		t.Errorf("logs %v, want a warning that it is cut off", r.out.Logs)
+		t.Errorf("logs = %v, want a warning that this peer is isolated", r.out.Logs)
 	}
 	heard := recOf(1).ID
 	idle := recOf(2).ID
@@ -374,7 +374,7 @@ func TestPeerLogsAndRedialsWhenIsolationEnds(t *testing.T) {
 	r.step(DialDone{Peer: idle, Result: TimedOut})
 	out := r.step(HeardAgain{Peer: heard})
 	if !logged(LogInfo, "responding again") {
-		t.Errorf("logs = %v, want a line saying that partners are responding again", out.Logs)
+		t.Errorf("logs = %v, want a line saying that neighbours are responding again", out.Logs)
 	}
 	if len(out.Dials) != 1 || out.Dials[0].Peer != idle {
 		t.Errorf("dials = %v, want only member %d", out.Dials, idle)
@@ -393,7 +393,7 @@ func TestAckMarksDoubtedMemberAlive(t *testing.T) {
 	before := r.shownAs(far)
 	r.step(Ack{Peer: far, Hash: r.Hash()})
 	if before != "suspect overdue" || r.shownAs(far) != "alive" {
-		t.Errorf("shown %q and then %q, want suspect and then alive", before, r.shownAs(far))
+		t.Errorf("the member is shown as %q before its ack and %q after, want suspect overdue and alive", before, r.shownAs(far))
 	}
 }
 
@@ -407,7 +407,7 @@ func TestIsolatedPeerDoesNotAssumeBlockedUDP(t *testing.T) {
 		r.wait(udpBlockedAfter + TickEvery)
 		r.step(HeardAgain{Peer: r.subject.ID})
 		if got := r.now-r.antiEntropy.lastAckAt > udpBlockedAfter; got != heard {
-			t.Errorf("partners heard = %v: UDP considered blocked = %v, want %v", heard, got, heard)
+			t.Errorf("neighbours heard = %v: UDP considered blocked = %v, want %v", heard, got, heard)
 		}
 	}
 }
@@ -428,12 +428,12 @@ func TestRenewedSilenceDiscardsOldSignsOfLife(t *testing.T) {
 		r.wait(time.Second)
 		r.step(Beats{[]Beat{{Peer: far, Count: 1}}})
 		if got := r.shownAs(far); got != "alive" || r.confidence.doubtSince == 0 {
-			t.Fatalf("%s: shown %q, in doubt %v, want alive and in doubt", why, got, r.confidence.doubtSince > 0)
+			t.Fatalf("%s: member shown as %q, peer distrusts its view = %v, want alive and true", why, got, r.confidence.doubtSince > 0)
 		}
 		r.hearOnly(last...)
 		r.wait(silentAfter + TickEvery)
 		if got := r.shownAs(far); got != "suspect overdue" {
-			t.Errorf("%s: a far member is shown %q, want suspect overdue", why, got)
+			t.Errorf("%s: an unwatched member is shown as %q, want suspect overdue", why, got)
 		}
 	}
 }
@@ -450,6 +450,6 @@ func TestPeerTrustsViewAgainDespiteOneBrokenLink(t *testing.T) {
 	r.vote(1, Hears)
 	r.wait(TickEvery)
 	if got := r.shownAs(r.subject.ID); r.confidence.doubtSince > 0 || got != "alive" {
-		t.Errorf("view doubted = %v, partner shown as %s, want false and alive", r.confidence.doubtSince > 0, got)
+		t.Errorf("view doubted = %v, neighbour shown as %s, want false and alive", r.confidence.doubtSince > 0, got)
 	}
 }

@@ -89,7 +89,7 @@ func TestMostSeverePendingVerdictTakesEffect(t *testing.T) {
 	}
 	table("1 suspect overdue")
 	if newsTo(r.sends, r.subject.ID, r.subject.ID) == nil || !r.askedForVotes() {
-		t.Error("the accused member or its partners were not asked to confirm the verdict")
+		t.Error("the suspected member or its neighbours were not asked to confirm the verdict")
 	}
 	r.wait(verdictConfirmWait / 2)
 	table("1 failed crashed")
@@ -153,7 +153,7 @@ func TestMemberGetsTimeToRefuteAfterPartition(t *testing.T) {
 	}
 	r.wait(verdictConfirmWait / 2)
 	if got := formatRec(&r.subject.Record); got != "1 alive" {
-		t.Errorf("got %q while the member may still refute, want 1 alive", got)
+		t.Errorf("record = %q while the member still has time to refute, want 1 alive", got)
 	}
 }
 
@@ -169,7 +169,7 @@ func TestGossipingMemberSurvivesRefusedConnection(t *testing.T) {
 		r.step(DialDone{Peer: rec.ID, Result: Refused})
 		r.wait(2 * crashObjectionWait)
 		if r.table.rows[rec.ID].State != Alive {
-			t.Errorf("%s: got %v, want alive", why, r.table.rows[rec.ID].State)
+			t.Errorf("%s: member state = %v, want alive", why, r.table.rows[rec.ID].State)
 		}
 	}
 }
@@ -257,7 +257,7 @@ func TestVotesForFutureIncarnationAreKept(t *testing.T) {
 		}
 		r.receiveNews(r.subject.ID, "2 alive")
 		if got := formatRec(&r.subject.Record); got != "2 suspect overdue" {
-			t.Errorf("after %s: got %q, want 2 suspect overdue", before, got)
+			t.Errorf("after %s: record = %q, want 2 suspect overdue", before, got)
 		}
 	}
 }

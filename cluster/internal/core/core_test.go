@@ -26,11 +26,11 @@ func TestNew(t *testing.T) {
 func TestStatsCountMembersAndPartners(t *testing.T) {
 	r := newLoneFixture(t)
 	if s := r.Stats(); s.Joined || s.Known != 1 || s.Partners != 0 {
-		t.Errorf("Stats() of a lone peer = %+v, want not joined, 1 known and no partners", s)
+		t.Errorf("Stats() of a lone peer = %+v, want not joined, 1 known and no neighbours", s)
 	}
 	r.step(Table{From: recOf(1).ID, Records: tableOf(20)})
 	if s := r.Stats(); !s.Joined || s.Known != 20 || s.Partners != 2*watchWidth {
-		t.Errorf("Stats() = %+v, want joined, 20 known and %d partners", s, 2*watchWidth)
+		t.Errorf("Stats() = %+v, want joined, 20 known and %d neighbours", s, 2*watchWidth)
 	}
 }
 

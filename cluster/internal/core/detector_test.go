@@ -13,7 +13,7 @@ func TestPeerWatchesThreeMembersOnEachSide(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 4, 7, 8, 50} {
 		c, _, _ := coreOf(n)
 		if want := min(n-1, 2*watchWidth); len(c.watches.partners) != want {
-			t.Errorf("%d members: %d partners, want %d", n, len(c.watches.partners), want)
+			t.Errorf("cluster of %d: the peer watches %d neighbours, want %d", n, len(c.watches.partners), want)
 		}
 		succ := 0
 		for _, p := range c.watches.partners {
@@ -22,7 +22,7 @@ func TestPeerWatchesThreeMembersOnEachSide(t *testing.T) {
 			}
 		}
 		if want := min(n-1, watchWidth); succ != want {
-			t.Errorf("%d members: dials %d, want %d", n, succ, want)
+			t.Errorf("cluster of %d: the peer dials %d neighbours, want %d", n, succ, want)
 		}
 	}
 	c, _, now := coreOf(50)
@@ -34,7 +34,7 @@ func TestPeerWatchesThreeMembersOnEachSide(t *testing.T) {
 	c.table.ringChanged = true // partners are chosen again only when the ring changes
 	c.Step(now, Tick{})
 	if len(c.watches.partners) != len(before)+1 || !slices.Contains(c.watches.partners, before[0]) {
-		t.Errorf("%d partners when one is suspect, want one more than %d, including the suspect", len(c.watches.partners), len(before))
+		t.Errorf("the peer watches %d neighbours while one is suspect, want %d plus one, including the suspect", len(c.watches.partners), len(before))
 	}
 }
 
@@ -47,7 +47,7 @@ func TestEachSilentPartnerAddsAnExtraWatch(t *testing.T) {
 	}
 	r.wait(silentAfter + TickEvery)
 	if got := len(r.watches.partners); r.confidence.silentPartners != 2 || got != before+2 {
-		t.Errorf("%d silent, %d partners, want 2 and %d", r.confidence.silentPartners, got, before+2)
+		t.Errorf("got %d silent neighbours and %d in total, want 2 and %d", r.confidence.silentPartners, got, before+2)
 	}
 }
 
@@ -65,14 +65,14 @@ func TestPartnersAreMutual(t *testing.T) {
 			for _, r := range c.table.byID {
 				decides := slices.Contains(c.watches.voteRecipients(nil, r), c.self)
 				if decides != (r.watch != nil) {
-					t.Errorf("%d members: %d votes on %d = %v, watches it = %v, want both the same", n, c.self.ID, r.ID, decides, r.watch != nil)
+					t.Errorf("cluster of %d: member %d is a voter for member %d = %v, is its watcher = %v, want both the same", n, c.self.ID, r.ID, decides, r.watch != nil)
 				}
 			}
 		}
 		for id, to := range watches {
 			for _, o := range to {
 				if _, ok := slices.BinarySearch(watches[o], id); !ok {
-					t.Errorf("%d members: %d watches %d and is not watched by it", n, id, o)
+					t.Errorf("cluster of %d: member %d watches member %d but not the reverse, want mutual watching", n, id, o)
 				}
 			}
 		}
@@ -86,10 +86,10 @@ func TestDepartedPartnerIsNoLongerWatched(t *testing.T) {
 	rec.State = Left
 	out := r.step(Gossip{From: rec.ID, Records: []Record{rec}})
 	if len(out.Closes) != 1 || out.Closes[0] != (Close{Peer: rec.ID}) {
-		t.Errorf("closes %v, want both streams of the one that left", out.Closes)
+		t.Errorf("Closes = %v, want one entry that closes both streams to the departed member", out.Closes)
 	}
 	if len(r.watches.partners) != 5 || r.subject.watch != nil {
-		t.Errorf("%d partners, want 5", len(r.watches.partners))
+		t.Errorf("%d neighbours, want 5", len(r.watches.partners))
 	}
 }
 
@@ -106,7 +106,7 @@ func TestRewatchedMemberGetsANewStream(t *testing.T) {
 	r.watches.unwatch(p)
 	r.detector.updatePartners()
 	if !dials() || !p.watch.dialing || len(r.out.Closes) != 1 {
-		t.Errorf("dials %v, closes %v, want both for %v", r.out.Dials, r.out.Closes, p.ID)
+		t.Errorf("Dials = %v, Closes = %v, want a dial and a close for member %v", r.out.Dials, r.out.Closes, p.ID)
 	}
 	r.watches.unwatch(p)
 	if dials() {
@@ -149,7 +149,7 @@ func TestHandshakeCountsAsSignOfLife(t *testing.T) {
 	r := newFixture(t, 4)
 	r.setOwnEvidence(Silent)
 	if r.subject.watch.evidence != Silent {
-		t.Fatal("setup: the evidence on the partner is not Silent")
+		t.Fatal("setup: the evidence on the neighbour is not Silent")
 	}
 	r.subject.watch.addrVerified = false
 	r.subject.watch.dialing = false
@@ -159,7 +159,7 @@ func TestHandshakeCountsAsSignOfLife(t *testing.T) {
 		t.Errorf("evidence after a handshake = %v, want Hears", r.subject.watch.evidence)
 	}
 	if len(r.dials) != 1 {
-		t.Errorf("dials = %v, want one to verify the partner's address", r.dials)
+		t.Errorf("dials = %v, want one to verify the neighbour's address", r.dials)
 	}
 	// When a member that is marked as failed connects, the peer sends it that verdict to refute.
 	rec := r.table.export(r.subject)
@@ -234,7 +234,7 @@ func TestAccusationsOfSilentSuspectAreRateLimited(t *testing.T) {
 		}
 	}
 	if n < 2 || n > 3 {
-		t.Errorf("sent %d accusations in %v, want one every %v", n, 3*renewAccusationEvery, renewAccusationEvery)
+		t.Errorf("sent %d votes against the suspect in %v, want one every %v", n, 3*renewAccusationEvery, renewAccusationEvery)
 	}
 }
 
@@ -268,12 +268,12 @@ func TestLocallyUnreachableMemberStaysAliveInTable(t *testing.T) {
 	r.wait(TickEvery)
 	in, _ := r.Shown(r.subject.ID)
 	if got := verdict(in.ShownState, in.ShownCause); got != "suspect unreachable" || r.subject.State != Alive {
-		t.Errorf("shown %q, in the table %v, want suspect unreachable and alive", got, r.subject.State)
+		t.Errorf("the member is shown as %q and is %v in the table, want suspect unreachable and alive", got, r.subject.State)
 	}
 	r.subject.watch.startedAt = 0
 	r.step(StreamUp{Peer: r.subject.ID, Outbound: true})
 	if in, _ := r.Shown(r.subject.ID); in.ShownState != Alive {
-		t.Errorf("shown %v after it answered, want alive", in.ShownState)
+		t.Errorf("the member is shown as %v after it responded, want alive", in.ShownState)
 	}
 }
 
@@ -305,7 +305,7 @@ func TestInputsWithInvalidIDsLeaveTableIntact(t *testing.T) {
 	r.step(nil)
 	checkIndexes(t, r.Core)
 	if r.self.State != Alive || r.subject.State != Alive {
-		t.Errorf("this peer is %v, another %v, want both alive", r.self.State, r.subject.State)
+		t.Errorf("own state = %v, other member's state = %v, want both alive", r.self.State, r.subject.State)
 	}
 }
 
@@ -315,7 +315,7 @@ func TestOnlyPartnersAreWatched(t *testing.T) {
 	r.subject = r.ringMemberAt(15)
 	r.playPartnerEvents("in out heard broke refused answered")
 	if len(r.sends)+len(r.dials) > 0 || r.subject.watch != nil {
-		t.Errorf("sends %v, dials %v, want nothing", r.sends, r.dials)
+		t.Errorf("sent messages = %v, dials = %v, want none for an unwatched member", r.sends, r.dials)
 	}
 }
 
@@ -419,7 +419,7 @@ func TestPartnerIsDialledOnlyWhenNeeded(t *testing.T) {
 			r.now += verifyAddrEvery
 			r.playPartnerEvents("50ms " + tt.script)
 			if got := r.dialsTo(r.subject); got != want {
-				t.Errorf("%s: %q on side %d: dials %q, want %q", tt.why, tt.script, side, got, want)
+				t.Errorf("%s: after %q on ring side %d: dials = %q, want %q", tt.why, tt.script, side, got, want)
 			}
 		}
 	}
@@ -441,7 +441,7 @@ func TestSilentPartnersAreRedialledRoundRobin(t *testing.T) {
 	}
 	for _, p := range r.watches.partners {
 		if got := r.dialsTo(p); len(got) != 1 {
-			t.Errorf("dials to partner %d = %q, want exactly one", p.ID, got)
+			t.Errorf("dials to neighbour %d = %q, want exactly one", p.ID, got)
 		}
 	}
 }
@@ -471,7 +471,7 @@ func TestOwnVoteCompletesAMajority(t *testing.T) {
 	r.votes("hnnn..")
 	r.setOwnEvidence(NoRoute)
 	if r.subject.State != Suspect {
-		t.Errorf("got %v, want suspect without waiting for a tick", r.subject.State)
+		t.Errorf("member state = %v, want suspect without waiting for a tick", r.subject.State)
 	}
 }
 
@@ -495,7 +495,7 @@ func TestRenewedAccusationReachesExpectedMembers(t *testing.T) {
 			}
 		}
 		if got != tt.want {
-			t.Errorf("record %s, evidence %v: the accusation was repeated to %d members, want %d", tt.rec, tt.says, got, tt.want)
+			t.Errorf("record %s, evidence %v: the failure vote was repeated to %d members, want %d", tt.rec, tt.says, got, tt.want)
 		}
 	}
 }
@@ -505,7 +505,7 @@ func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
 	c := New(Config{Self: recOf(0)}, 0)
 	c.Step(time.Millisecond, Table{From: recOf(1).ID, Records: tableOf(4)})
 	if n := c.watches.countHeard(); n != 0 {
-		t.Errorf("hears %d partners, want none", n)
+		t.Errorf("%d neighbours count as responding, want none", n)
 	}
 }
 
@@ -531,7 +531,7 @@ func TestOnlyAnIncomingStreamProvesTheAddress(t *testing.T) {
 		r.receiveClaim("1 suspect unreachable")
 		r.playPartnerEvents(script)
 		if r.self.State != want {
-			t.Errorf("%q: this peer is %v, want %v", script, r.self.State, want)
+			t.Errorf("after the stream events %q: own state = %v, want %v", script, r.self.State, want)
 		}
 	}
 }
@@ -591,7 +591,7 @@ func TestObjectionWaitsPauseDuringAStall(t *testing.T) {
 		first := r.shownAs(r.subject.ID)
 		r.wait(min(localHealthMultiplier*tt.wait, stallWindow))
 		if first != "alive" || r.shownAs(r.subject.ID) != tt.want {
-			t.Errorf("%s: shown %q after %v and then %q, want alive and %q", tt.why, first, tt.wait, r.shownAs(r.subject.ID), tt.want)
+			t.Errorf("%s: the member is shown as %q after %v and later as %q, want alive and then %q", tt.why, first, tt.wait, r.shownAs(r.subject.ID), tt.want)
 		}
 	}
 }
@@ -609,7 +609,7 @@ func TestStalledPeerDoesNotReportIsolation(t *testing.T) {
 		r.step(Stall{Gap: time.Minute})
 		r.step(Tick{})
 		if s := r.Stats(); s.CutOff || r.watches.countHeard() != heard {
-			t.Errorf("%d partners heard before the stall: CutOff = %v, countHeard() = %d, want false and the same count", heard, s.CutOff, r.watches.countHeard())
+			t.Errorf("%d neighbours heard before the process pause: CutOff = %v, countHeard() = %d, want false and the same count", heard, s.CutOff, r.watches.countHeard())
 		}
 	}
 }
@@ -631,7 +631,7 @@ func TestRepeatedStallsDelayAccusations(t *testing.T) {
 		}
 	}
 	if want := int(localHealthMultiplier*silentAfter/TickEvery) + 1; ticks != want {
-		t.Errorf("accuses after %d ticks, want %d", ticks, want)
+		t.Errorf("the peer voted against the silent member after %d ticks, want %d ticks", ticks, want)
 	}
 }
 
@@ -663,7 +663,7 @@ func TestDialTimeoutAfterAStallIsIgnored(t *testing.T) {
 		r.subject.watch.addrVerified = false
 		r.step(DialDone{Peer: r.subject.ID, Result: TimedOut})
 		if r.subject.watch.evidence != want {
-			t.Errorf("dial timeout %v after a stall: evidence = %v, want %v", wait, r.subject.watch.evidence, want)
+			t.Errorf("dial timeout %v after a process pause: evidence = %v, want %v", wait, r.subject.watch.evidence, want)
 		}
 	}
 }
@@ -674,7 +674,7 @@ func TestLateEchoAfterAStallIsNotPacketLoss(t *testing.T) {
 	r.step(Stall{Gap: time.Second})
 	r.step(Tick{Links: []Link{{Peer: r.subject.ID, Outbound: true, EchoWait: time.Second}}})
 	if r.subject.watch.sendDelayShare != 0 {
-		t.Errorf("%d/1024 of its heartbeats count as delayed, want none", r.subject.watch.sendDelayShare)
+		t.Errorf("share of heartbeats counted as delayed = %d/1024, want 0", r.subject.watch.sendDelayShare)
 	}
 }
 
@@ -685,7 +685,7 @@ func TestStallExtendsSilenceTimeoutByItsLength(t *testing.T) {
 		r.step(Stall{Gap: 500 * time.Millisecond})
 		r.playPartnerEvents(script)
 		if r.subject.watch.evidence != want {
-			t.Errorf("evidence after a stall and %q = %v, want %v", script, r.subject.watch.evidence, want)
+			t.Errorf("evidence after a process pause and %q = %v, want %v", script, r.subject.watch.evidence, want)
 		}
 	}
 }

@@ -240,7 +240,7 @@ func TestOldestVoteIsEvictedAtTheLimit(t *testing.T) {
 	}
 	for i := range maxVotes + 2 {
 		if kept := r.subject.voteIndex(ID(2000+i)) >= 0; kept != (i >= 2) {
-			t.Errorf("vote %d of %d: kept %v, want only the two oldest evicted", i, maxVotes+2, kept)
+			t.Errorf("vote %d of %d: still stored = %v, want only the two oldest votes evicted", i, maxVotes+2, kept)
 		}
 	}
 }
@@ -371,7 +371,7 @@ func TestPeerObjectsWhenItHearsAccusedMember(t *testing.T) {
 	r.now += crashObjectionWait
 	r.step(Stall{Gap: time.Second})
 	if got := answers(Silent); got != 1 {
-		t.Errorf("after a stall, the objection was sent to %d members, want 1", got)
+		t.Errorf("after a process pause, the objection was sent to %d members, want 1", got)
 	}
 	r.now += silentAfter + time.Second + 1
 	if got := answers(Silent); got != 0 {
@@ -393,7 +393,7 @@ func TestVotesOnUnwatchedMemberCauseNoVerdict(t *testing.T) {
 	}
 	r.wait(2 * crashObjectionWait)
 	if r.subject.State != Alive {
-		t.Errorf("a member that it does not watch is %v, want alive", r.subject.State)
+		t.Errorf("state of an unwatched member = %v, want alive", r.subject.State)
 	}
 }
 
@@ -416,11 +416,11 @@ func TestAccusationRenewalsPerTickAreLimited(t *testing.T) {
 			}
 		}
 		if n > watchWidth {
-			t.Fatalf("%d accusations in one tick, want at most %d", n, watchWidth)
+			t.Fatalf("sent %d failure votes in one tick, want at most %d", n, watchWidth)
 		}
 	}
 	if len(all) != len(r.quiet) {
-		t.Errorf("accusations of %d members are renewed, want %d", len(all), len(r.quiet))
+		t.Errorf("failure votes were renewed for %d members, want %d", len(all), len(r.quiet))
 	}
 }
 
@@ -437,7 +437,7 @@ func TestReportedRefusalTriggersADial(t *testing.T) {
 	r.step(HeardAgain{Peer: r.subject.ID})
 	r.vote(1, Refuses)
 	if len(r.dials) != 1 || r.dials[0].Peer != r.subject.ID {
-		t.Errorf("dials after a Refuses vote = %v, want one to the accused member", r.dials)
+		t.Errorf("dials after a Refuses vote = %v, want one to the suspected member", r.dials)
 	}
 }
 
@@ -450,7 +450,7 @@ func TestOwnStallDoesNotCountAsPartnerSilence(t *testing.T) {
 	r.step(HeardAgain{Peer: recOf(1).ID}) // arrives before the stall is reported
 	out := r.step(Stall{Gap: gap})
 	if out.Stalled != gap {
-		t.Errorf("stalled %v, want %v", out.Stalled, gap)
+		t.Errorf("Output.Stalled = %v, want %v", out.Stalled, gap)
 	}
 	for _, p := range r.watches.partners {
 		r.quiet[p.ID] = true
@@ -461,7 +461,7 @@ func TestOwnStallDoesNotCountAsPartnerSilence(t *testing.T) {
 	r.wait(stallWindow + time.Second)
 	for _, p := range r.watches.partners {
 		if p.watch.evidence.accuses() {
-			t.Errorf("accused member %d right after this peer's own stall, want no accusation yet", p.ID)
+			t.Errorf("the peer voted against member %d right after its own pause, want no vote yet", p.ID)
 		}
 	}
 	r.wait(400 * time.Millisecond)
@@ -493,7 +493,7 @@ func TestFailedMemberIsUnscheduledAndCanRefute(t *testing.T) {
 		t.Errorf("verdict after the refutation = %q, want alive", got)
 	}
 	if n := r.voting.countVotes(r.subject); n.accusing != 0 {
-		t.Errorf("%d accusations remain after the refutation, want 0", n.accusing)
+		t.Errorf("%d failure votes remain after the refutation, want 0", n.accusing)
 	}
 }
 
@@ -527,7 +527,7 @@ func TestLossyPeerNeedsAMajority(t *testing.T) {
 			r.vote(i, Silent)
 		}
 		if r.subject.State != want {
-			t.Errorf("%d accusers: got %v, want %v", accusers, r.subject.State, want)
+			t.Errorf("with %d votes against the member: state = %v, want %v", accusers, r.subject.State, want)
 		}
 	}
 }
@@ -635,7 +635,7 @@ func TestExpiredVotesAreRequestedAgain(t *testing.T) {
 	r.sends = nil
 	r.votes(".s....")
 	if r.subject.State != Alive || !r.askedForVotes() {
-		t.Errorf("got %v, asked for votes %v, want alive and true", r.subject.State, r.askedForVotes())
+		t.Errorf("member state = %v, votes requested = %v, want alive and true", r.subject.State, r.askedForVotes())
 	}
 }
 
@@ -662,7 +662,7 @@ func TestOneAccusationDoesNotFailALiveMember(t *testing.T) {
 	r.votes(".s....")
 	r.wait(2 * verdictConfirmWait)
 	if r.subject.State != Alive {
-		t.Errorf("state after one accusation = %v, want alive", r.subject.State)
+		t.Errorf("member state after a single failure vote = %v, want alive", r.subject.State)
 	}
 }
 
@@ -675,7 +675,7 @@ func TestNewWatchRestartsObjectionWait(t *testing.T) {
 	r.step(Table{From: recOf(1).ID, Records: newcomers})
 	r.wait(voteTTL)
 	if r.subject.watch != nil {
-		t.Fatal("setup: the member is still a partner, want it displaced by the newcomers")
+		t.Fatal("setup: the member is still a neighbour, want it displaced by the newcomers")
 	}
 	for _, rec := range newcomers {
 		r.receiveOwnNews("1 left", rec.ID)
@@ -699,7 +699,7 @@ func TestStaleSWIMVerdictWaitsForObjections(t *testing.T) {
 	}
 	r.wait(verdictConfirmWait)
 	if r.subject.State == Alive {
-		t.Error("the member is in rotation although nobody hears it")
+		t.Error("the member is in rotation although no neighbour receives its heartbeats, want it out of rotation")
 	}
 }
 
@@ -715,7 +715,7 @@ func TestExtraPartnerDoesNotSuspectWhatItHears(t *testing.T) {
 	r.wait(2 * silentAfter)
 	r.subject = ringAt(r.table.ring, at, watchWidth+1)
 	if !r.watches.hears(r.subject) || slices.Contains(r.watches.voters(nil, r.subject), r.self) {
-		t.Fatal("setup: the subject must be an extra partner that this peer hears")
+		t.Fatal("setup: the subject must be an extra neighbour that this peer hears")
 	}
 	r.receiveVote(Vote{From: ringAt(r.table.ring, at, watchWidth+2).ID, Incarnation: 1, Evidence: Silent})
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})

@@ -85,7 +85,7 @@ func TestVoteSequenceNumbersIncrease(t *testing.T) {
 	r.setOwnEvidence(Hears)
 	votes := r.sentVotes()
 	if len(votes) != 3 || votes[0].Seq >= votes[1].Seq || votes[1].Seq >= votes[2].Seq {
-		t.Errorf("sends %+v, want an accusation, an answer and a retraction, with rising numbers", votes)
+		t.Errorf("sent votes = %+v, want a failure vote, a reply and a retraction, with increasing sequence numbers", votes)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestReportedRefusalIsVerifiedOnlyWhenNeeded(t *testing.T) {
 		tt.before(r)
 		out := r.receiveVote(Vote{From: recOf(1).ID, Incarnation: 1, Evidence: Refuses})
 		if got := len(out.Dials) > 0; got != tt.want {
-			t.Errorf("%s: dials %v, want %v", tt.why, got, tt.want)
+			t.Errorf("%s: member dialled = %v, want %v", tt.why, got, tt.want)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func TestAnswerAfterARefusalEndsTheExtraWatch(t *testing.T) {
 	r.setNeighbours(1, "r")
 	r.step(StreamUp{Peer: r.ringMemberAt(1).ID, Outbound: true})
 	if got := r.watching(1, 4); got != "ddd." {
-		t.Errorf("watching() = %s, want ddd. (three partners and no extra one)", got)
+		t.Errorf("watching() = %s, want ddd. (three neighbours and no extra one)", got)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestNormalHeartbeatGapAddsNoWatches(t *testing.T) {
 	r.now += BeatEvery
 	r.receiveOwnNews("1 left", r.ringMemberAt(15).ID)
 	if got := r.watching(1, 4); got != "ddd." || len(r.dials) > 0 {
-		t.Errorf("watching() = %s, dials = %v, want ddd. (three partners) and no dials", got, r.dials)
+		t.Errorf("watching() = %s, dials = %v, want ddd. (three neighbours) and no dials", got, r.dials)
 	}
 }
 
@@ -110,15 +110,15 @@ func TestPromotedExtraPartnerBecomesTheDialler(t *testing.T) {
 	out := r.step(Gossip{From: recOf(1).ID, Records: left})
 	if want := []Close{{Peer: left[0].ID}, {Peer: left[1].ID}, {Peer: usual.ID, OnlyOutbound: true}}; len(out.Closes) != len(want) ||
 		slices.ContainsFunc(want, func(c Close) bool { return !slices.Contains(out.Closes, c) }) {
-		t.Errorf("closes %v, want %v", out.Closes, want)
+		t.Errorf("closed streams = %v, want %v", out.Closes, want)
 	}
 	if want := []Dial{{Peer: next.ID, Addr: next.Addr}}; !slices.Equal(out.Dials, want) {
-		t.Errorf("dials %v, want %v", out.Dials, want)
+		t.Errorf("started dials = %v, want %v", out.Dials, want)
 	}
 	r.dials = nil
 	r.wait(verifyAddrEvery)
 	if got := r.dialsTo(usual); got != "p" {
-		t.Errorf("dials to the promoted partner = %q, want one probe", got)
+		t.Errorf("dials to the promoted neighbour = %q, want one probe", got)
 	}
 }
 
@@ -180,7 +180,7 @@ func TestPartnersWithoutAVoteAreNotWaitedFor(t *testing.T) {
 		}
 		r.votes("r...r.")
 		if r.subject.State != Failed {
-			t.Errorf("%s: got %v, want failed at once", why, r.subject.State)
+			t.Errorf("%s: member state = %v, want failed immediately", why, r.subject.State)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func TestComponentsWriteOnlyTheirOwnFields(t *testing.T) {
 			return
 		}
 		if part, ok := field.X.(*ast.SelectorExpr); ok && parts[part.Sel.Name] {
-			t.Errorf("%s writes %s.%s: give that part a method", set.Position(target.Pos()), part.Sel.Name, field.Sel.Name)
+			t.Errorf("%s writes %s.%s, a field of another component; add a method to that component instead", set.Position(target.Pos()), part.Sel.Name, field.Sel.Name)
 		}
 	}
 	for _, name := range files {

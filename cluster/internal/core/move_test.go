@@ -65,7 +65,7 @@ func TestMoveReplacesInstanceAndKeepsTags(t *testing.T) {
 	next := recOf(9)
 	out := r.step(Move{ID: next.ID, Addr: next.Addr})
 	if len(out.Closes) != 2 || len(out.Dials) != 2 {
-		t.Errorf("closes %v and dials %v, want new streams to both partners", out.Closes, out.Dials)
+		t.Errorf("after Move: Closes = %v, Dials = %v, want new streams to both neighbours", out.Closes, out.Dials)
 	}
 	if s := r.self; s.ID != next.ID || s.Prev != old.ID || s.Addr != next.Addr || formatRec(&s.Record) != "1 alive" || s.bodyVersion != 1 || string(s.body) != "tags" || r.selfState.inOutage {
 		t.Errorf("after Move: record = %+v, body = %q, inOutage = %v, want a new, live instance with the old body", s.Record, s.body, r.selfState.inOutage)

@@ -74,7 +74,7 @@ func checkPartition(t *testing.T, cut, heal cost, falseSuspicions int) {
 		t.Errorf("%d dials per member during the partition, want at most 25", cut.dials)
 	}
 	if cut.took > 6*time.Second || heal.took > 4*time.Second || falseSuspicions > 0 {
-		t.Errorf("noticed after %v, healed after %v, %d false suspicions: want 6 s, 4 s and none", cut.took, heal.took, falseSuspicions)
+		t.Errorf("partition detected after %v and healed after %v with %d false suspicions, want at most 6 s, 4 s and 0", cut.took, heal.took, falseSuspicions)
 	}
 }
 

@@ -39,7 +39,7 @@ func TestRememberedPeerIsMatchedByNameOrAddress(t *testing.T) {
 			r.step(Gossip{Records: []Record{parseMember(t, s)}})
 		}
 		if unseen := r.Stats().Unseen; (len(unseen) == 0) != tt.seen {
-			t.Errorf("%s: unseen %v, want it seen: %v", tt.why, unseen, tt.seen)
+			t.Errorf("%s: Stats().Unseen = %v, want empty = %v", tt.why, unseen, tt.seen)
 		}
 		if out := r.step(Tick{}); len(out.Forgotten) > 0 {
 			t.Errorf("%s: Forgotten = %v, want none", tt.why, out.Forgotten)

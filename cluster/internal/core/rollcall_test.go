@@ -40,7 +40,7 @@ func TestOwnSideOfPartitionStaysInRotation(t *testing.T) {
 			r.tickNow()
 			r.answerRollCalls()
 			if slices.ContainsFunc(r.table.ring, func(o *memberRow) bool { return !r.quiet[o.ID] && o.shownState != Alive }) {
-				t.Errorf("neighbours %09b cut off: healthy members are out of rotation", cut)
+				t.Errorf("with the neighbours in mask %09b unreachable, a reachable member is not shown as alive", cut)
 				break
 			}
 		}
@@ -70,7 +70,7 @@ func TestPeerDoubtsViewAfterThirdFailedRollCall(t *testing.T) {
 			doubted = doubted || r.confidence.doubtSince > 0
 		}
 		if doubted != wantDoubt {
-			t.Errorf("the first %d of %d roll calls unanswered: doubted %v, want %v", unanswered, calls, doubted, wantDoubt)
+			t.Errorf("with the first %d of %d roll calls unanswered: peer distrusted its view = %v, want %v", unanswered, calls, doubted, wantDoubt)
 		}
 	}
 }
@@ -95,7 +95,7 @@ func TestAccusationsAcrossAPartitionAreOutdated(t *testing.T) {
 			}
 			r.wait(TickEvery)
 			if n := len(r.watches.partners); n != tt.partners {
-				t.Fatalf("%d partners, want %d", n, tt.partners)
+				t.Fatalf("%d neighbours, want %d", n, tt.partners)
 			}
 			r.now += refutePromptEvery // no ticks, which would also prompt the suspects
 			r.sends = nil
@@ -103,7 +103,7 @@ func TestAccusationsAcrossAPartitionAreOutdated(t *testing.T) {
 				id := recOf(i).ID
 				r.step(VoteReceived{Vote{About: r.self.ID, From: id, Incarnation: r.self.Incarnation, Seq: 1, Evidence: Silent, WantsReply: true}})
 				if newsTo(r.sends, id, id) == nil {
-					t.Errorf("member %d is not told that it is %s", i, tt.accusersAre)
+					t.Errorf("member %d was not sent its own record, want a reply saying that it is %s", i, tt.accusersAre)
 				}
 			}
 			r.wait(2 * muteAfter)

@@ -815,6 +815,6 @@ func TestSuspicionsAndFlapsAreCounted(t *testing.T) {
 	s.do("pause n3 3s")
 	s.do("run 20s")
 	if st := by.Stats(); st.Suspicions != before.Suspicions+1 || st.Flaps != before.Flaps+1 {
-		t.Errorf("%d suspicions and %d flaps, before the pause %d and %d, want one more of each", st.Suspicions, st.Flaps, before.Suspicions, before.Flaps)
+		t.Errorf("Suspicions, Flaps = %d, %d after the pause and %d, %d before, want one more of each", st.Suspicions, st.Flaps, before.Suspicions, before.Flaps)
 	}
 }

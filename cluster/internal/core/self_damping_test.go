@@ -277,7 +277,7 @@ func TestOutagesAreLogged(t *testing.T) {
 			}
 		}
 		if got := strings.Join(lines, "; "); len(lines) != min(len(tt.want), 1) || !strings.HasSuffix(got, tt.want) {
-			t.Errorf("%s: logs %q, want %q", tt.script, got, tt.want)
+			t.Errorf("%s: log lines = %q, want %q", tt.script, got, tt.want)
 		}
 	}
 }
@@ -292,7 +292,7 @@ func TestExtraPartnersDoNotEndPacketLoss(t *testing.T) {
 	}
 	r.delayHeartbeats(2*watchWidth, 4*time.Second)
 	if n := len(r.watches.partners); n != 3*watchWidth {
-		t.Fatalf("%d partners, want an extra one for each silent one", n)
+		t.Fatalf("the peer watches %d neighbours, want one extra for each silent neighbour", n)
 	}
 	if got := formatRec(&r.self.Record); got != "1 suspect lossy" {
 		t.Errorf("this member is %q, want it still out of rotation as lossy", got)

@@ -153,16 +153,16 @@ func TestDampingDoublesWithEachRelapse(t *testing.T) {
 		want = min(want, maxDamping)
 		if want > 0 {
 			if d := r.Stats().DampingRemaining; d != want {
-				t.Errorf("relapse %d: damped for %v, want %v", relapse, d, want)
+				t.Errorf("repeat outage %d: flap damping lasts %v, want %v", relapse, d, want)
 			}
 			r.wait(want - TickEvery)
 			if r.self.State != Suspect {
-				t.Fatalf("relapse %d: back in rotation before %v, want still suspect", relapse, want)
+				t.Fatalf("repeat outage %d: the peer is back in rotation before %v, want still suspect", relapse, want)
 			}
 			r.wait(2 * TickEvery)
 		}
 		if r.self.State != Alive {
-			t.Fatalf("relapse %d: still out of rotation after %v, want alive", relapse, want)
+			t.Fatalf("repeat outage %d: the peer is still out of rotation after %v, want alive", relapse, want)
 		}
 		r.wait(time.Minute)
 	}
@@ -215,7 +215,7 @@ func TestVotesOnSelfAreOrderedBoundedAndExpire(t *testing.T) {
 	v(1, 1, Silent)
 	v(1, 2, Silent)
 	if n, _ := r.selfState.countAccusers(); n != 0 {
-		t.Errorf("countAccusers() = %d after outdated accusations, want 0", n)
+		t.Errorf("countAccusers() = %d after outdated failure votes, want 0", n)
 	}
 	v(1, 3, NoRoute)
 	if n, noRoute := r.selfState.countAccusers(); n != 1 || !noRoute {
@@ -225,7 +225,7 @@ func TestVotesOnSelfAreOrderedBoundedAndExpire(t *testing.T) {
 		v(1000+i, 1, Silent)
 	}
 	if len(r.selfState.votes) > maxVotes {
-		t.Errorf("keeps %d votes, want at most %d", len(r.selfState.votes), maxVotes)
+		t.Errorf("the peer stores %d votes, want at most %d", len(r.selfState.votes), maxVotes)
 	}
 	r.wait(voteTTL)
 	if len(r.selfState.votes) != 0 {
@@ -249,13 +249,13 @@ func TestStallDoesNotShortenDamping(t *testing.T) {
 	rec.Age = 2*relapseWindow - silentAfter
 	r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 	if d := r.Stats().DampingRemaining; d != minDamping {
-		t.Fatalf("damped for %v, want %v", d, minDamping)
+		t.Fatalf("remaining flap damping = %v, want %v", d, minDamping)
 	}
 	r.wait(10 * time.Second)
 	stall(time.Hour)
 	r.tickNow()
 	if d := r.Stats().DampingRemaining; d != minDamping-10*time.Second {
-		t.Errorf("damped for %v after ten seconds and a stall, want %v", d, minDamping-10*time.Second)
+		t.Errorf("remaining flap damping after ten seconds and a pause = %v, want %v", d, minDamping-10*time.Second)
 	}
 }
 
@@ -375,7 +375,7 @@ func TestNewFaultRestartsDampingPeriod(t *testing.T) {
 		got := r.now - began
 		want := minDamping + tt.more
 		if (got - want).Abs() > 50*time.Millisecond {
-			t.Errorf("%s: back after %v, want %v", tt.why, got, want)
+			t.Errorf("%s: the peer returned to rotation after %v, want %v", tt.why, got, want)
 		}
 	}
 }

@@ -54,11 +54,11 @@ func TestMoveRetriesTableExchangeUntilOneSucceeds(t *testing.T) {
 	}
 	r.step(Move{ID: r.self.ID + 1<<40, Addr: recOf(99).Addr})
 	if got := r.contacted(time.Second + 2*TickEvery); len(got) != 3 || total(got) != 3 {
-		t.Errorf("contacts after the move = %v, want three partners once each", got)
+		t.Errorf("contacts after the move = %v, want three neighbours once each", got)
 	}
 	r.step(Table{From: r.subject.ID})
 	if got := r.contacted(5 * time.Second); len(got) > 0 {
-		t.Errorf("contacts %v after an exchange, want nobody", got)
+		t.Errorf("members contacted after a table exchange = %v, want none", got)
 	}
 }
 
@@ -198,7 +198,7 @@ func TestReconnectsDoNotStarveSWIMCorrections(t *testing.T) {
 		n := got[r.subject.ID]
 		most := int(10*voteRequestRetryEvery/reconnectEvery) + 11
 		if n < 5 || total(got) > most {
-			t.Errorf("phase %d: %d exchanges with the partner and %d in total, want at least 5 and at most %d", phase, n, total(got), most)
+			t.Errorf("phase %d: %d exchanges with the neighbour and %d in total, want at least 5 and at most %d", phase, n, total(got), most)
 		}
 	}
 }
@@ -226,7 +226,7 @@ func TestForgottenAreDialledRarely(t *testing.T) {
 	}
 	r.step(Table{From: 5})
 	if n := r.contacted(time.Second)[5]; n < 2 {
-		t.Errorf("%d dials in the second after its table, want at least 2", n)
+		t.Errorf("the member was dialled %d times in the second after it sent a table, want at least 2", n)
 	}
 }
 
@@ -270,7 +270,7 @@ func TestExchangeWhenTablesDiffer(t *testing.T) {
 		t.Errorf("%d exchanges before the tables had differed for %v, want 0", n, minSyncInterval)
 	}
 	if n := exchanges(1, 2*TickEvery); n != 1 {
-		t.Errorf("%d exchanges, want 1", n)
+		t.Errorf("got %d table exchanges, want 1", n)
 	}
 	if n := exchanges(1, 10*time.Minute); n < 90 || n > 150 {
 		t.Errorf("%d exchanges in ten minutes, want about one every %v", n, maxSyncInterval)
@@ -291,7 +291,7 @@ func TestMatchingHashKeepsExchangeRateLimit(t *testing.T) {
 		r.step(Ack{Peer: recOf(2).ID, Hash: r.Hash()})
 	}
 	if n != 1 {
-		t.Errorf("%d exchanges at one instant, want 1", n)
+		t.Errorf("got %d table exchanges at one instant, want 1", n)
 	}
 }
 
@@ -387,7 +387,7 @@ func checkIndexes(t testing.TB, c *Core) {
 		t.Errorf("the indexes disagree with the %d rows: %d departed and numGone = %d, %d by name, %d by address, %d successors missing", n, gone, c.table.numGone, names, addrs, successorCount)
 	}
 	if !slices.Equal(ids(c.table.ring), ring) || !slices.Equal(ids(c.table.missing), missing) {
-		t.Errorf("ring %v, want %v; missing %v, want %v", ids(c.table.ring), ring, ids(c.table.missing), missing)
+		t.Errorf("table.ring = %v, want %v; table.missing = %v, want %v", ids(c.table.ring), ring, ids(c.table.missing), missing)
 	}
 }
 
@@ -432,7 +432,7 @@ func TestTablesAreExchangedWithMembersThatNeverAck(t *testing.T) {
 		}
 	}
 	if n := len(got); n == 0 || got[r.subject.ID] > 0 {
-		t.Errorf("exchanges with %v, want some, and none with %v", got, r.subject.ID)
+		t.Errorf("table exchanges by member = %v, want at least one, and none with member %v", got, r.subject.ID)
 	}
 }
 
@@ -445,10 +445,10 @@ func TestTablesAreExchangedWhenUDPIsBlocked(t *testing.T) {
 		t.Errorf("exchanges before udpBlockedAfter = %v, want none", got)
 	}
 	if n := total(r.contacted(time.Second)); n != 1 {
-		t.Errorf("%d exchanges after %v, want 1", n, udpBlockedAfter)
+		t.Errorf("got %d table exchanges after %v, want 1", n, udpBlockedAfter)
 	}
 	if got := r.contacted(2 * time.Minute); len(got) < 3 || len(got) > 5 || total(got) != len(got) {
-		t.Errorf("exchanges in two minutes = %v, want one every %v, each with a different partner", got, fallbackSyncEvery)
+		t.Errorf("exchanges in two minutes = %v, want one every %v, each with a different neighbour", got, fallbackSyncEvery)
 	}
 }
 
@@ -459,7 +459,7 @@ func TestNoTablesAreExchangedWhileAcksMatch(t *testing.T) {
 	for i := range 30 {
 		r.step(Ack{Peer: recOf(1 + i%2).ID, Hash: r.Hash()})
 		if got := r.contacted(2 * time.Second); len(got) > 0 {
-			t.Fatalf("after %d pings: exchanges with %v, want none", i+1, got)
+			t.Fatalf("table exchanges after %d pings = %v, want none", i+1, got)
 		}
 	}
 }
@@ -472,7 +472,7 @@ func TestAckCarriesSignsOfLife(t *testing.T) {
 	other := r.ringMemberAt(9).ID
 	out := r.step(Ack{Peer: sender, Hash: r.Hash(), Beats: []Beat{{sender, 5, time.Second}, {other, 7, 2 * time.Second}}})
 	if !slices.Contains(out.Heard, Beat{sender, 5, r.now}) || !slices.Contains(out.Heard, Beat{other, 7, r.now - 2*time.Second}) {
-		t.Errorf("heard %v at %v, want %d now and %d two seconds ago", out.Heard, r.now, sender, other)
+		t.Errorf("Output.Heard = %v at %v, want member %d seen now and member %d two seconds ago", out.Heard, r.now, sender, other)
 	}
 	if got := r.AppendAckBeats(nil, r.now); !slices.Contains(got, Beat{sender, 5, 0}) {
 		t.Errorf("AppendAckBeats() = %v, want member %d with age 0", got, sender)
@@ -489,7 +489,7 @@ func TestStatsListUnseenRememberedMembers(t *testing.T) {
 		t.Errorf("Stats().Unseen = %v, want only member a", got)
 	}
 	if known, gone := r.Departed("a"); !known || !gone {
-		t.Error("Departed(a) is not true, true for a remembered member")
+		t.Error("Departed(a) does not report a saved member as known and departed, want both")
 	}
 	if known, _ := r.Departed("c"); known {
 		t.Error("Departed(c) reports an unknown name as known")
@@ -536,7 +536,7 @@ func TestMembersReconnectInDifferentOrders(t *testing.T) {
 		}
 	}
 	if len(first) != 7 {
-		t.Errorf("the first dials of 60 members go to %d of 7 lost ones, want all 7", len(first))
+		t.Errorf("the first dials of 60 members reached %d of the 7 lost members, want all 7", len(first))
 	}
 }
 
@@ -588,7 +588,7 @@ func TestReconnectRateGrowsExceptInMassFailure(t *testing.T) {
 			}
 		}
 		if want := 50 * tt.searches; got < want*7/10 || got > want*13/10 {
-			t.Errorf("%d failed: %d dials, want about %d", tt.failed, got, want)
+			t.Errorf("with %d failed members: got %d reconnect dials, want about %d", tt.failed, got, want)
 		}
 	}
 }

@@ -140,7 +140,7 @@ func TestLiveInstanceRefutesBeingReplaced(t *testing.T) {
 			c.Step(now, Gossip{From: other.ID, Records: []Record{replaced}})
 		}
 		if c.self.State != Alive || c.self.Prev != other.ID {
-			t.Errorf("%s: %v with predecessor %d, want alive and %d", tt.why, c.self.State, c.self.Prev, other.ID)
+			t.Errorf("%s: own state = %v with predecessor %d, want alive with predecessor %d", tt.why, c.self.State, c.self.Prev, other.ID)
 		}
 		if c.self.Incarnation > 7 {
 			t.Errorf("%s: refuted %d times in five seconds, want at most once a second", tt.why, c.self.Incarnation-1)
@@ -216,7 +216,7 @@ func TestConflictsAreReported(t *testing.T) {
 			}
 		}
 		if n := warningsIn(out); !slices.Equal(updated, tt.updated) || n != tt.warnings {
-			t.Errorf("%s: updates %v with %d warnings, want %v with %d", tt.member, updated, n, tt.updated, tt.warnings)
+			t.Errorf("%s: updated members = %v with %d warnings, want %v with %d warnings", tt.member, updated, n, tt.updated, tt.warnings)
 		}
 	}
 }

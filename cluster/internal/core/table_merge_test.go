@@ -129,7 +129,7 @@ func TestMerge(t *testing.T) {
 			heldBack := tt.how == "table" && r.subject.pendingVerdict != nil
 			if tt.now != tt.later || heldBack {
 				if n := newsTo(r.sends, rec.ID, rec.ID); n == nil || formatRec(n) != tt.got || n.DampingLevel != rec.DampingLevel {
-					t.Errorf("the accused member was sent %+v, want %+v", n, rec)
+					t.Errorf("the suspected member was sent %+v, want %+v", n, rec)
 				}
 			}
 			r.wait(verdictConfirmWait)
@@ -184,7 +184,7 @@ func TestVerdictsInATableAreNotRebroadcast(t *testing.T) {
 		rec.State = in.State
 		rec.Cause = in.Cause
 		if out := r.step(Table{From: recOf(1).ID, Records: []Record{rec}}); len(out.Sends) > 0 {
-			t.Errorf("member %d, %s: sends %+v, want nothing", tt.member, tt.rec, out.Sends)
+			t.Errorf("after a table with member %d as %s: sent %+v, want no messages", tt.member, tt.rec, out.Sends)
 		}
 	}
 }
@@ -220,16 +220,16 @@ func TestNewcomerAnnouncesItselfAfterFirstTable(t *testing.T) {
 			recs[i].Age = time.Minute
 		}
 		if out := r.step(Table{From: recOf(1).ID, Records: recs}); len(out.Logs) != lines {
-			t.Errorf("%d members: %d log lines, want %d", members, len(out.Logs), lines)
+			t.Errorf("cluster of %d: %d log lines, want %d", members, len(out.Logs), lines)
 		}
 		if len(r.sends) != 3 {
-			t.Errorf("%d members: sent %d messages, want 3 (own record, metadata and one batch)", members, len(r.sends))
+			t.Errorf("cluster of %d: sent %d messages, want 3 (own record, metadata and one batch)", members, len(r.sends))
 		}
 		if got := r.sends[0].To; len(got) != members-1 {
-			t.Errorf("%d members: announces itself to %v, want each of the others once", members, got)
+			t.Errorf("cluster of %d: the newcomer announced itself to %v, want each other member once", members, got)
 		}
 		if out := r.step(Table{From: recOf(1).ID, Records: tableOf(members)}); len(out.Logs) > 0 {
-			t.Errorf("%d members: the second table logged %v, want nothing", members, out.Logs)
+			t.Errorf("cluster of %d: the second table logged %v, want nothing", members, out.Logs)
 		}
 	}
 }
@@ -323,7 +323,7 @@ func TestVoteOnUnknownMemberTriggersOneExchange(t *testing.T) {
 	for seq, want := range []int{1, 0} {
 		out := r.step(VoteReceived{Vote{About: recOf(50).ID, From: recOf(1).ID, Incarnation: 1, Seq: uint64(seq + 1), Evidence: Silent, WantsReply: true}})
 		if len(out.PushPulls) != want {
-			t.Errorf("vote %d: exchanges tables with %v, want %d", seq+1, out.PushPulls, want)
+			t.Errorf("after vote %d: PushPulls = %v, want %d entries", seq+1, out.PushPulls, want)
 		}
 	}
 }
@@ -391,7 +391,7 @@ func TestUnknownMemberIsAddedUnlessLongGone(t *testing.T) {
 			got = verdict(in.ShownState, in.ShownCause)
 		}
 		if got != tt.want {
-			t.Errorf("%s for %v: shown %q, want %q", tt.rec, tt.age, got, tt.want)
+			t.Errorf("record %s with age %v: the member is shown as %q, want %q", tt.rec, tt.age, got, tt.want)
 		}
 	}
 }
@@ -560,7 +560,7 @@ func TestDigestHasHeartbeatsOfLiveMembers(t *testing.T) {
 	r.now += time.Minute
 	out := r.step(Beats{[]Beat{{Peer: early.ID, Count: 5, Age: time.Second}, {Peer: r.self.ID, Count: 5}}})
 	if want := []Beat{{early.ID, 5, r.now - time.Second}}; !slices.Equal(out.Heard, want) {
-		t.Errorf("heard %v, want %v", out.Heard, want)
+		t.Errorf("Output.Heard = %v, want %v", out.Heard, want)
 	}
 	r.step(Beats{[]Beat{{Peer: left, Count: 5}}})
 	r.receiveOwnNews("1 left", left)

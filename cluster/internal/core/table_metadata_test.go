@@ -107,7 +107,7 @@ func TestMetadataIsRequestedFromRelayThenOwner(t *testing.T) {
 		}
 	}
 	if len(asked) < 3 || asked[0] != recOf(2).ID || asked[1] != rec.ID || asked[2] == rec.ID {
-		t.Errorf("asked %v, want %v, the owner %v, and another", asked, recOf(2).ID, rec.ID)
+		t.Errorf("metadata was requested from %v, want the relay %v, then the owner %v, then a non-owner", asked, recOf(2).ID, rec.ID)
 	}
 }
 
@@ -200,7 +200,7 @@ func TestSetMetadataUpdatesViewAndBroadcasts(t *testing.T) {
 		t.Errorf("own BodyVersion, Body, Data = %d, %q, %v, want 2, new, 7", in.BodyVersion, in.Body, in.Data)
 	}
 	if len(out.Changes) != 1 || out.Changes[0].Kind != Updated || len(out.Sends) != 2 || len(out.Sends[0].To) != 2 {
-		t.Errorf("changes %v, sends %v, want one change, and its record and a batch to the two others", out.Changes, out.Sends)
+		t.Errorf("Changes = %v, Sends = %v, want one update and two messages, the first to both other members", out.Changes, out.Sends)
 	}
 }
 

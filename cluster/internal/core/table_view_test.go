@@ -37,7 +37,7 @@ func TestChangesAreReported(t *testing.T) {
 			logs = append(logs, l.Level)
 		}
 		if !slices.Equal(out.Changes, []Change{tt.want}) || !slices.Equal(logs, tt.logs) {
-			t.Errorf("%s: reports %v and logs %v, want %v and levels %v", tt.news, out.Changes, out.Logs, tt.want, tt.logs)
+			t.Errorf("%s: Changes = %v, Logs = %v, want the change %v and the log levels %v", tt.news, out.Changes, out.Logs, tt.want, tt.logs)
 		}
 		if s := r.Stats(); s.Suspicions != tt.suspicions || s.Flaps != tt.flaps {
 			t.Errorf("%s: %d suspicions and %d flaps, want %d and %d", tt.news, s.Suspicions, s.Flaps, tt.suspicions, tt.flaps)
@@ -110,7 +110,7 @@ func TestLocalObservationsAdjustShownState(t *testing.T) {
 		self := r.shownAs(r.Self())
 		about := r.shownAs(r.subject.ID)
 		if self != tt.self || about != tt.about {
-			t.Errorf("%s: shows itself %q and the member %q, want %q and %q", tt.why, self, about, tt.self, tt.about)
+			t.Errorf("%s: this peer is shown as %q and the other member as %q, want %q and %q", tt.why, self, about, tt.self, tt.about)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestLocalRefusalIsClearedWhenWatchEnds(t *testing.T) {
 	before := r.shownAs(r.subject.ID)
 	r.receiveOwnNews("2 alive", nearer)
 	if got := r.shownAs(r.subject.ID); before != "suspect unreachable" || got != "alive" {
-		t.Errorf("shown %q and then %q, want suspect unreachable and then alive", before, got)
+		t.Errorf("the member is shown as %q and then %q, want suspect unreachable and then alive", before, got)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestFirstReconnectToCrashedMemberIsDelayed(t *testing.T) {
 	soon := r.contacted(maxReconnectWait / 2)[r.subject.ID]
 	later := r.contacted(maxReconnectWait)[r.subject.ID]
 	if soon != 0 || later == 0 {
-		t.Errorf("%d dials soon and %d later, want only later ones", soon, later)
+		t.Errorf("got %d dials within maxReconnectWait/2 and %d afterwards, want 0 and at least 1", soon, later)
 	}
 }
 

@@ -102,7 +102,7 @@ func TestFramesRoundTrip(t *testing.T) {
 			again, err := read(b[:n])
 			whole := (kind == FrameGossip || kind == FrameTable) && err == nil && bytes.Equal(again, f.frame[:n+1])
 			if !errors.Is(err, ErrWire) && !whole { // a table may end after any record
-				t.Errorf("%s cut to %d bytes: %v, want ErrWire", f.name, n, err)
+				t.Errorf("%s truncated to %d bytes: error = %v, want ErrWire", f.name, n, err)
 			}
 		}
 		if kind == FrameVote || kind == FrameMetadataVersion { // a later version may append fields

@@ -175,7 +175,7 @@ func TestDirSetsABadFileAside(t *testing.T) {
 			}
 			for _, want := range []string{path + " ", tt.reason, path + ".bad", tt.fix, "until this peer restarts"} {
 				if !strings.Contains(warning, want) {
-					t.Errorf("warning %q, want %q in it", warning, want)
+					t.Errorf("warning = %q, want it to contain %q", warning, want)
 				}
 			}
 			if kept, err := os.ReadFile(path + ".bad"); err != nil || string(kept) != tt.content {
@@ -240,7 +240,7 @@ func TestDirSkipsInvalidEntries(t *testing.T) {
 		t.Errorf("loaded peers = %+v, want only the valid entry, unchanged", r.Peers)
 	}
 	if want := fmt.Sprintf("%d entries", len(bad)); !strings.Contains(warning, want) {
-		t.Errorf("warning %q, want %q in it", warning, want)
+		t.Errorf("warning = %q, want it to contain %q", warning, want)
 	}
 }
 

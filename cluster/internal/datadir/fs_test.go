@@ -19,14 +19,14 @@ func TestDiskWriteFileReplacesWithMode0600(t *testing.T) {
 	}
 	got, err := Disk().ReadFile(name)
 	if err != nil || string(got) != "new" {
-		t.Fatalf("read %q, %v, want new", got, err)
+		t.Fatalf("file contents = %q, %v, want \"new\"", got, err)
 	}
 	info, err := os.Stat(name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	if m := info.Mode().Perm(); m != 0o600 && runtime.GOOS != "windows" {
-		t.Errorf("mode %#o, want 0600: an existing file must not keep a wider one", m)
+		t.Errorf("file mode = %#o, want 0600 even if the old file was more permissive", m)
 	}
 }
 

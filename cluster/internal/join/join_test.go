@@ -94,7 +94,7 @@ func TestJoinedSeedIsRecheckedOnlyWhenNeeded(t *testing.T) {
 			j := New(h, Config{Seeds: []address.Seed{seed}, Now: time.Now, Closing: closing, ErrClosed: errors.New("closed")})
 			h.Spawn(j.RunSeedLoop)
 			if got := h.after(0); len(got) != 1 {
-				t.Fatalf("exchanges %v at the start, want one", got)
+				t.Fatalf("table exchanges at startup = %v, want exactly one", got)
 			}
 			tt.do(j)
 			var want []netip.AddrPort
@@ -102,7 +102,7 @@ func TestJoinedSeedIsRecheckedOnlyWhenNeeded(t *testing.T) {
 				want = append(want, seedAddr)
 			}
 			if got := h.after(tt.wait); !slices.Equal(got, want) {
-				t.Errorf("%s: exchanges %v, want %v", tt.why, got, want)
+				t.Errorf("%s: table exchanges = %v, want %v", tt.why, got, want)
 			}
 		})
 	}

@@ -101,7 +101,7 @@ func TestReadFileRejectsInvalidKeyFiles(t *testing.T) {
 			continue
 		}
 		if !strings.Contains(err.Error(), path) {
-			t.Errorf("%s: %v, want the path in it", tt.name, err)
+			t.Errorf("%s: error = %v, want it to contain the file's path", tt.name, err)
 		}
 		for n := 6; n < len(secret); n++ { // no fragment of the key may leak
 			if strings.Contains(err.Error(), secret[n-6:n]) {
@@ -174,7 +174,7 @@ func wantErr(t testing.TB, what string, err error, want string) {
 	}
 	for part := range strings.SplitSeq(want, "|") {
 		if !strings.Contains(err.Error(), part) {
-			t.Errorf("%s: got %q, want %q in it", what, err, part)
+			t.Errorf("%s: error = %q, want it to contain %q", what, err, part)
 		}
 	}
 }

@@ -258,7 +258,7 @@ func TestExpiredKeyIsLoggedByFingerprint(t *testing.T) {
 		r.Close()
 		_, gone, _ := strings.Cut(log.String(), "removed an expired gossip key: key=")
 		if want := key(t, 1).fingerprint + "\n"; gone != want {
-			t.Errorf("the log says that key %q has gone, want %q", gone, want)
+			t.Errorf("the log names %q as the expired key, want %q", gone, want)
 		}
 	})
 }

@@ -81,7 +81,7 @@ func TestSaveIsRetriedAfterFullDisk(t *testing.T) {
 		time.Sleep(saveRetryInterval + time.Second)
 		synctest.Wait()
 		if keys, err := parseKeys([]byte(disk.data.Load().(string))); err != nil || len(keys) != 1 || keys[0][0] != 2 || r.Status().FileErr != nil {
-			t.Errorf("keys %v, %v, status %v; want the second key in the file", keys, err, r.Status().FileErr)
+			t.Errorf("saved keys = %v (parse error %v), FileErr = %v, want only key 2 and no errors", keys, err, r.Status().FileErr)
 		}
 		before := disk.writes.Load()
 		time.Sleep(time.Hour)

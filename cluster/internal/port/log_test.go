@@ -176,7 +176,7 @@ func TestEveryLineOfMemberlistHasARule(t *testing.T) {
 					return true
 				}
 			}
-			t.Errorf("%s: %q has no rule", filepath.Base(f), format)
+			t.Errorf("%s: the memberlist log message %q has no translation rule", filepath.Base(f), format)
 			return true
 		})
 	}
@@ -245,7 +245,7 @@ func TestSuppressedLinesAreTraced(t *testing.T) {
 	w := strings.Count(out.String(), "[WARN]")
 	tr := strings.Count(out.String(), "[TRACE]")
 	if w != 1 || tr != 2 {
-		t.Errorf("%d warned, %d traced, want 1 and 2:\n%s", w, tr, out)
+		t.Errorf("got %d warnings and %d trace lines, want 1 and 2:\n%s", w, tr, out)
 	}
 }
 
@@ -272,7 +272,7 @@ func TestWarningsFromManySourcesAreBounded(t *testing.T) {
 		}
 		time.Sleep(10 * time.Second)
 		if n := flood(); n != 0 {
-			t.Errorf("%d lines more in the same minute, want none", n)
+			t.Errorf("got %d more log lines in the same minute, want none", n)
 		}
 		time.Sleep(time.Minute)
 		n := flood()

@@ -109,7 +109,7 @@ func TestMessageReaderAcceptsValidMessages(t *testing.T) {
 				}
 				kind, err := in.readMessage()
 				if err != nil || kind != tt.b[0] || in.pos != len(b) {
-					t.Fatalf("%s %s: type %d, %d bytes, %v, want type %d, %d bytes", tt.name, how, kind, in.pos, err, tt.b[0], len(b))
+					t.Fatalf("%s %s: readMessage() = type %d after %d bytes, %v, want type %d after %d bytes", tt.name, how, kind, in.pos, err, tt.b[0], len(b))
 				}
 				out := make([]byte, len(b)+10)
 				if n := in.copyAt(out, 0); !bytes.Equal(out[:n], b) {

@@ -203,7 +203,7 @@ func TestMessagesArriveOnlyWithCompatibleKeys(t *testing.T) {
 					time.Sleep(time.Millisecond)
 				}
 				if !strings.Contains(out.String(), tt.log) {
-					t.Errorf("log %q, want %q", out.String(), tt.log)
+					t.Errorf("log = %q, want it to contain %q", out.String(), tt.log)
 				}
 				select {
 				case p := <-to.PacketCh():

@@ -173,7 +173,7 @@ func attack(t *testing.T, b []byte) {
 				send()
 				synctest.Wait()
 				if got := allocated() - before; got > most {
-					t.Errorf("%s, %s: %d bytes allocate %d MiB, want at most %d bytes", how, way.name, len(b), got>>20, most)
+					t.Errorf("%s, %s: an input of %d bytes allocated %d MiB, want at most %d bytes", how, way.name, len(b), got>>20, most)
 				}
 				if len(x.sent) > 1 {
 					t.Errorf("%s, %s: more than one datagram in reply", how, way.name)

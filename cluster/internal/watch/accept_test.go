@@ -172,7 +172,7 @@ func (a *acceptor) play(t *testing.T, s *stream, script []byte) {
 		links := a.Links(nil)
 		wrongHeard := open && len(links) == 1 && !links[0].LastHeard.Equal(heard)
 		if open != (len(links) == 1) || wrongHeard || a.echoes != echoes {
-			t.Fatalf("after %x: %+v and %d echoes, want open %v, heard at %v and %d echoes", script[:2], links, a.echoes, open, heard, echoes)
+			t.Fatalf("after input %x: Links() = %+v with %d echoes, want open = %v, LastHeard = %v and %d echoes", script[:2], links, a.echoes, open, heard, echoes)
 		}
 	}
 }

@@ -149,7 +149,7 @@ func TestBeatAllocatesNothing(t *testing.T) {
 			round()
 		}
 		if n := testing.AllocsPerRun(500, round); n != 0 {
-			t.Errorf("datagrams %v: a beat and its echo allocate %v times, want 0", datagrams, n)
+			t.Errorf("with UDP = %v: a heartbeat and its echo made %v allocations, want 0", datagrams, n)
 		}
 	}
 }

@@ -533,7 +533,7 @@ func TestDialRetriesResetsButNotTimeouts(t *testing.T) {
 			time.Sleep(time.Second)
 			w.want(tt.name, a.takeEvents(), tt.want)
 			if n := tries.Load(); n != tt.tries {
-				w.Errorf("%s: %d tries, want %d", tt.name, n, tt.tries)
+				w.Errorf("%s: got %d dial attempts, want %d", tt.name, n, tt.tries)
 			}
 		})
 	}

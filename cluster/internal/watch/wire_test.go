@@ -238,7 +238,7 @@ func FuzzReply(f *testing.F) {
 		_, otherKey := parseReply(signed, &secret{}, to)
 		_, otherHello := parseReply(signed, &goldenKey, flipped(to))
 		if changed == nil || otherKey == nil || otherHello == nil {
-			t.Fatalf("%x with a changed bit: %v, another key: %v, another hello: %v, want an error for each", signed, changed, otherKey, otherHello)
+			t.Fatalf("parseReply(%x) errors: flipped bit = %v, wrong key = %v, wrong hello = %v, want all non-nil", signed, changed, otherKey, otherHello)
 		}
 		again, err := parseReply(r.encode(&goldenKey, to), &goldenKey, to)
 		if err != nil || again != r {

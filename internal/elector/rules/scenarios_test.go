@@ -217,11 +217,11 @@ func TestAssignByAge(t *testing.T) {
 				to := &candidates[a.Owner[shard]]
 				to.Owned = append(to.Owned, api.Owned{Shard: shard, Fence: fence})
 				if !slices.Equal(assign().Owner, a.Owner) {
-					t.Fatalf("%d shards, step %d: the owners change while shard %d moves", shards, step, shard)
+					t.Fatalf("%d shards, step %d: the assignment changed after shard %d moved, want it stable", shards, step, shard)
 				}
 			}
 			if left != 0 || fewestMoves() != 0 {
-				t.Fatalf("%d shards, step %d: %d moves too many, uneven by %d, want 0 and 0", shards, step, -left, fewestMoves())
+				t.Fatalf("%d shards, step %d: %d moves beyond the minimum, %d more needed for balance, want 0 and 0", shards, step, -left, fewestMoves())
 			}
 		}
 	}
