@@ -11,7 +11,7 @@ import (
 
 // A member that starts before its network is up leaves behind a departed instance with a loopback
 // address. Such an address causes a warning only if the instance is still alive.
-func TestNoWarningAboutAnEarlierLoopbackAddress(t *testing.T) {
+func TestLoopbackAddressWarnsOnlyForLiveMembers(t *testing.T) {
 	for state, warnings := range map[core.State]int{core.Alive: 1, core.Failed: 0, core.Left: 0} {
 		c := newCluster(Config{}.withDefaults(), nil)
 		c.session.Store(&session{addr: netip.MustParseAddrPort("10.0.0.1:7946")})

@@ -11,7 +11,7 @@ import (
 )
 
 // Each change is visible as soon as its call returns, without any virtual time passing.
-func TestChangesAreVisibleWhenTheyReturn(t *testing.T) {
+func TestChangeIsVisibleAsSoonAsItsCallReturns(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		p := w.group(3, keyed(testKey))[0]
 		self := func() cluster.Member { return p.View().Lookup("p00")[0] }

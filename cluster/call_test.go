@@ -44,7 +44,7 @@ func TestNewcomerReceivesEventWithItsAge(t *testing.T) {
 
 // After moving to a new session, a sender repeats its calls with the original instance and number,
 // so that receivers can recognize duplicates.
-func TestEventKeepsItsIdentityAfterAMove(t *testing.T) {
+func TestResentEventKeepsSenderAndNumberInNewSession(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)
 		from := ps[1].Self().Instance

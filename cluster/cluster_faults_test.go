@@ -33,7 +33,7 @@ func hostsOf(ps ...*peer) (out []*memnet.Host) {
 
 // Every host loses power without a final write. The cluster recovers from its data directories,
 // even if it had been idle for longer than ForgetAfter.
-func TestIdleClusterRecoversFromPowerCut(t *testing.T) {
+func TestIdleClusterRecoversFromPowerLoss(t *testing.T) {
 	for _, quiet := range []time.Duration{time.Minute, 15 * time.Minute} {
 		t.Run("quiet for "+quiet.String(), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {

@@ -211,7 +211,7 @@ func FuzzNodeName(f *testing.F) {
 
 // A merge fails if no other member has a wire version in common with this peer, even if the remote
 // list includes this peer.
-func TestMergeNeedsAVersionInCommon(t *testing.T) {
+func TestMergeRequiresACommonProtocolVersion(t *testing.T) {
 	d := delegate{c: newCluster(Config{Name: "self"}, nil)}
 	node := func(name string, version byte) *memberlist.Node {
 		return &memberlist.Node{Name: nodeName(name, 1), Meta: []byte{version, version}}

@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-func TestDeprecatedNames(t *testing.T) {
+func TestDeprecatedNamesStillWork(t *testing.T) {
 	if cluster.DefaultPort != 7946 || cluster.DefaultLabel != "peer" {
 		t.Errorf("DefaultPort, DefaultLabel = %d, %q, want 7946, peer", cluster.DefaultPort, cluster.DefaultLabel)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-func TestJoinIsVisibleWhenItReturns(t *testing.T) {
+func TestViewIsUpToDateWhenJoinReturns(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.group(3, func(c *cluster.Config) { c.Tags = map[string]string{"role": "web"} })
 		for i := range 10 {

@@ -775,7 +775,7 @@ func TestReturningMemberGetsNewKeyWithoutUDP(t *testing.T) {
 }
 
 // Over real sockets, a member that was down during a rotation rejoins and gets the new key.
-func TestRotateOnLoopback(t *testing.T) {
+func TestAbsentMemberGetsRotatedKeyOverRealSockets(t *testing.T) {
 	slow.Test(t)
 	cs := onLoopback(t, 4, keyed(testKey))
 	cs[3].Close()

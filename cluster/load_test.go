@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-func TestLoadsAreBounded(t *testing.T) {
+func TestStoredAndSentLoadReportsAreBounded(t *testing.T) {
 	const now = time.Hour
 	var l loadTable
 	l.set(1, load{500, now})

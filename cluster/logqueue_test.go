@@ -34,7 +34,7 @@ func (s *pausableWriter) text() string {
 	return strings.Join(s.lines, "")
 }
 
-func TestLogQueueDropsAndCounts(t *testing.T) {
+func TestFullLogQueueDropsLinesAndCountsThem(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		out := &pausableWriter{free: make(chan struct{})}
 		q := newLogQueue()

@@ -7,7 +7,7 @@ import (
 )
 
 // A long stall is counted and published as an event with a new View. A short one is not.
-func TestLongStallIsPublishedAsEvent(t *testing.T) {
+func TestLongProcessPauseIsPublishedAsEvent(t *testing.T) {
 	c := newOfflineClusterOf(t, 3)
 	before := c.View().Index
 	counted := c.loop.stalls.Load()
@@ -32,7 +32,7 @@ func TestLongStallIsPublishedAsEvent(t *testing.T) {
 }
 
 // A peer's own change appears in its View immediately, even in a large cluster.
-func TestOwnChangeIsShownAtOnce(t *testing.T) {
+func TestOwnTagChangeAppearsInViewImmediately(t *testing.T) {
 	c := newOfflineClusterOf(t, 10_000)
 	c.withLoop(func() {
 		for i := range 5 {

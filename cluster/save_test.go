@@ -270,7 +270,7 @@ func TestIdleClusterRecoversDespiteWrongClocks(t *testing.T) {
 
 // An absent member is forgotten after this peer has run for ForgetAfter without seeing it. The time
 // adds up across restarts, and downtime does not count.
-func TestAbsentPeerIsForgottenByRunningTime(t *testing.T) {
+func TestForgetAfterExcludesLocalDowntime(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := new(memfs.FS)
 		knows := func() bool {
@@ -302,7 +302,7 @@ func TestAbsentPeerIsForgottenByRunningTime(t *testing.T) {
 
 // Forgetting a peer that is known only from an earlier run takes effect on every member, including
 // one that was down at the time. It also wakes callers of Changed.
-func TestUnseenPeerIsForgottenEverywhere(t *testing.T) {
+func TestForgetRemovesPeerOfEarlierRunFromAllMembers(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		var disks []*memfs.FS

@@ -42,7 +42,7 @@ func (w *world) awaitConverged(d time.Duration, ps ...*peer) {
 	w.t.Logf("one cluster after %v", took)
 }
 
-func TestReplacedSeedIsFound(t *testing.T) {
+func TestClusterFindsNewMemberAtCrashedSeedAddress(t *testing.T) {
 	for _, tt := range []struct {
 		members      int
 		down, within time.Duration
@@ -66,7 +66,7 @@ func TestReplacedSeedIsFound(t *testing.T) {
 // A seed leaves the cluster and restarts with no seeds of its own. Members normally do not
 // reconnect to a member that left, but they find the seed again because they keep retrying their
 // seeds.
-func TestSeedThatLeftIsFound(t *testing.T) {
+func TestClusterReconnectsToSeedThatLeftAndRestarted(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
 		time.Sleep(3 * time.Second)

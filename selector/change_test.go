@@ -94,7 +94,7 @@ func withSetAndChange(t *testing.T, test func(t *testing.T, set func(*selector.S
 }
 
 // A new peer is equally likely to land at any position in the rotation.
-func TestNewPeerGetsRandomPlace(t *testing.T) {
+func TestNewPeerGetsRandomPositionInRotation(t *testing.T) {
 	withSetAndChange(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
 		s := ofStrings("me")
 		var places [4]int
@@ -111,7 +111,7 @@ func TestNewPeerGetsRandomPlace(t *testing.T) {
 
 // A new peer starts with a tenth of its weight. Picks allocate neither during a slow start
 // nor after it.
-func TestSlowStartBeginsAndEnds(t *testing.T) {
+func TestSlowStartRampsFromATenthToFullWeight(t *testing.T) {
 	withSetAndChange(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
 		s := selector.New(selector.Config[string]{ID: itself, Seed: "me", SlowStart: time.Minute})
 		set(s, "old")

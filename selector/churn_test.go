@@ -17,7 +17,7 @@ import (
 // Random operations run under each policy. A selected peer must be in the current set, pass the
 // filter, not be excluded, and come from the best non-empty tier. Order must yield every peer once,
 // tier by tier.
-func TestAllPoliciesUnderChurn(t *testing.T) {
+func TestAllPoliciesPickEligiblePeersUnderChurn(t *testing.T) {
 	slowtest.Simulation(t)
 	for _, policy := range []selector.Policy{selector.RoundRobin, selector.Weighted, selector.LeastLoaded, selector.Random, selector.ByKey, selector.Nearest} {
 		for _, n := range []int{0, 1, 2, 100, 10_000} {

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-func TestCursor(t *testing.T) {
+func TestCursorStaysFairWhilePeersChange(t *testing.T) {
 	for _, policy := range []selector.Policy{selector.RoundRobin, selector.Weighted} {
 		s := selector.New(selector.Config[backend]{ID: byName, Seed: "me", Policy: policy, Weight: weightOf})
 		c := s.Cursor()

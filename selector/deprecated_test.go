@@ -6,7 +6,7 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-func TestDeprecatedPolicy(t *testing.T) {
+func TestDeprecatedPolicyMethodReturnsActivePolicy(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: func(p string) string { return p }, Policy: selector.Weighted})
 	own := s.Policy()
 	derived := s.With(selector.ByKey).Policy()

@@ -99,7 +99,7 @@ func TestExplainPredictsOrder(t *testing.T) {
 	}
 }
 
-func TestExplainShares(t *testing.T) {
+func TestExplainReportsTrafficShareOfEachPeer(t *testing.T) {
 	type config = selector.Config[string]
 	rtt := func(p string) time.Duration { return time.Duration(p[0]-'a'+1) * time.Millisecond }
 	for _, c := range []struct {
@@ -135,7 +135,7 @@ func TestExplainShares(t *testing.T) {
 }
 
 // Peer b joins an hour after peer a.
-func TestExplainReasons(t *testing.T) {
+func TestExplainGivesAReasonForEachPeer(t *testing.T) {
 	type config = selector.Config[string]
 	isB := func(p string) bool { return p == "b" }
 	for _, c := range []struct {

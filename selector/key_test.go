@@ -303,7 +303,7 @@ func TestRetriesFollowOrderOfKey(t *testing.T) {
 
 // If every eligible peer is at its load bound, the first in the key's order is selected, rather
 // than a last resort. Cancelled turns and removed peers do not affect the bound.
-func TestByKeyPicksFirstPeerWhenAllAreAtBound(t *testing.T) {
+func TestByKeyPicksFirstPeerWhenAllAreAtLoadLimit(t *testing.T) {
 	for _, key := range names("key", 6) {
 		s := ofLetters(selector.Config[string]{Policy: selector.ByKey}, "a1 b1 c1 d1 x0")
 		s.Change(nil, []string{"d"})

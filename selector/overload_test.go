@@ -283,7 +283,7 @@ func TestNoPolicyWorsensAFaultOnAllServers(t *testing.T) {
 
 // Clients receive the servers' load reports at staggered times. The reports must help LeastLoaded
 // avoid a slow server, and must never make p99 latency much worse.
-func TestReportedLoad(t *testing.T) {
+func TestLoadReportsImproveOrPreserveTailLatency(t *testing.T) {
 	slowtest.LargeSimulation(t)
 	for _, p := range []selector.Policy{selector.LeastLoaded, selector.Fastest} {
 		for _, load := range []float64{0.7, 0.85} {

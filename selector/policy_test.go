@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-func TestPolicyNames(t *testing.T) {
+func TestPolicyNamesRoundTripThroughParsePolicy(t *testing.T) {
 	for p := selector.RoundRobin; p <= selector.Fastest; p++ {
 		got, err := selector.ParsePolicy(p.String())
 		if err != nil || got != p {

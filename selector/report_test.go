@@ -86,7 +86,7 @@ func TestCooldownDependsOnReportHistory(t *testing.T) {
 }
 
 // With only two peers, Fastest compares both and always picks the better one.
-func TestFastestWeighsReports(t *testing.T) {
+func TestFastestRanksPeersByReportedLatencyAndErrors(t *testing.T) {
 	for _, c := range []struct{ rule, script, want string }{
 		{"a slow peer is avoided", "a=1ms b=15ms 20s a=1ms", "a"},
 		{"and tried again within half a minute", "a=1ms b=15ms 30s a=1ms", "b"},
@@ -121,7 +121,7 @@ func TestLatencyIsMovingAverage(t *testing.T) {
 }
 
 // The latency baseline takes minutes to rise, but falls immediately.
-func TestStrained(t *testing.T) {
+func TestStrainedIsTrueWhileLatencyIsFarAboveBaseline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
 		s.Set([]string{"a"})

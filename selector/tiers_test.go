@@ -108,7 +108,7 @@ func TestFailureStartsDoublingCooldown(t *testing.T) {
 }
 
 // A peer with a recent success cools down only after three consecutive failures.
-func TestSingleFailuresAreForgiven(t *testing.T) {
+func TestHealthyPeerCoolsDownOnlyAfterThreeFailuresInARow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
 		s.Set([]string{"a", "b", "c"})
@@ -126,7 +126,7 @@ func TestSingleFailuresAreForgiven(t *testing.T) {
 
 // More than half of the peers may cool down while one is known to be healthy. If that peer fails
 // too, half of the peers return to the rotation.
-func TestMostPeersMayCoolDownWhileOneIsHealthy(t *testing.T) {
+func TestCooldownCapIsLiftedWhileOnePeerIsHealthy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
 		all := names("p", 10)
@@ -165,7 +165,7 @@ func TestCoolingPeerDoesNotCountAsHealthy(t *testing.T) {
 
 // MaxCooling limits how many peers cool down, because widespread failures suggest a fault in the
 // client.
-func TestCoolingIsCapped(t *testing.T) {
+func TestMaxCoolingLimitsPeersInCooldown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, c := range []struct {
 			n     int
@@ -292,7 +292,7 @@ func TestLastResortPeersAreSelectedRoundRobin(t *testing.T) {
 	})
 }
 
-func TestSelfRules(t *testing.T) {
+func TestSelfRuleDecidesWhetherLocalPeerIsPicked(t *testing.T) {
 	for _, c := range []struct {
 		rule   selector.SelfRule
 		peers  []string
@@ -320,7 +320,7 @@ func TestSelfRules(t *testing.T) {
 	}
 }
 
-func TestSlowStart(t *testing.T) {
+func TestSlowStartRaisesShareOfNewPeerGradually(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself, Seed: "me", SlowStart: 10 * time.Second})
 		s.Change(names("p", 9), nil)
@@ -735,7 +735,7 @@ func TestFastestAvoidsPeerWithHighReportedLoad(t *testing.T) {
 
 // Fastest penalizes a peer whose reported load is at least three times the median. A median below
 // 0.1 is treated as 0.1.
-func TestFastestWeighsOutlyingLoad(t *testing.T) {
+func TestFastestPenalizesLoadFarAboveMedian(t *testing.T) {
 	for _, c := range []struct {
 		median, load float64
 		others       string // latency of a and b; c takes 1 ms

@@ -141,7 +141,7 @@ func TestWeightedHandlesExtremeWeights(t *testing.T) {
 }
 
 // If all weights are below 1, every peer is a standby and they share the picks as last resorts.
-func TestStandbyPeersShareAllPicksWhenAlone(t *testing.T) {
+func TestPeersSharePicksEquallyWhenNoWeightIsPositive(t *testing.T) {
 	s := weighted("me", backends(0, 0, -1))
 	for name, n := range tally(t, 300, s.Next) {
 		if n != 100 {
@@ -238,7 +238,7 @@ func wait(t testing.TB, s *selector.Selector[backend], name string) int {
 
 // When a peer's weight changes, the remaining wait for its next pick is scaled to match. The other
 // peers, whose weights add up to 60, serve as a clock.
-func TestWaitScalesWithWeight(t *testing.T) {
+func TestWeightChangeRescalesWaitUntilNextPick(t *testing.T) {
 	for _, c := range []struct{ from, to, waited, want int }{
 		{3, 1, 0, 60}, {3, 1, 5, 45}, {3, 1, 15, 15}, {3, 6, 10, 5}, {2, 3, 15, 10}, {1, 2, 20, 20},
 	} {
@@ -278,7 +278,7 @@ func TestOrderIsKeptWhenWeightsBecomeUnequal(t *testing.T) {
 }
 
 // A new peer also gets a random position in a weighted rotation.
-func TestNewWeightedPeerGetsRandomPlace(t *testing.T) {
+func TestNewWeightedPeerGetsRandomPositionInRotation(t *testing.T) {
 	waits := map[int]int{}
 	for _, seed := range names("client", 200) {
 		s := weighted(seed, backends(1, 2))

@@ -8,7 +8,7 @@ import (
 )
 
 // A body that never ends delays neither a result nor the next probe, and each probe counts once.
-func TestUnfinishedBodyDelaysNothing(t *testing.T) {
+func TestEndlessResponseBodyDelaysNeitherResultNorNextProbe(t *testing.T) {
 	spec := checks.Spec{HTTP: "http://10.0.0.1/", Interval: 10 * time.Second, Timeout: 5 * time.Second, Fall: 2}
 	withChecker(t, spec, respondThenStall("HTTP/1.1 200 OK\r\n\r\n"), func(c *checks.Checker, s *fakeTarget, _ *[]string) {
 		began := time.Now()

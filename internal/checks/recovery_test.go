@@ -117,7 +117,7 @@ func TestCrashLoopLimitsReturnsToRotation(t *testing.T) {
 	}
 }
 
-func TestExplicitRiseCoversWarmUp(t *testing.T) {
+func TestRecheckDoesNotShortenExplicitRiseThreshold(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := startCrashingApp(t, 5)
 		time.Sleep(time.Hour)

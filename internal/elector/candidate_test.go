@@ -52,7 +52,7 @@ func untilStopped(ctx context.Context) rules.Outcome {
 	return rules.Stopped
 }
 
-func TestFailoverCountsFromTheLastPass(t *testing.T) {
+func TestFailAfterIsMeasuredFromLastPassingCheck(t *testing.T) {
 	for name, tt := range map[string]struct{ passesUntil, stopped time.Duration }{
 		"never passes":      {-1, 30 * time.Second},
 		"passes for 45 s":   {45 * time.Second, 70 * time.Second},

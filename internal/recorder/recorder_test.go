@@ -40,7 +40,7 @@ func TestRunReportIsWrittenWhenRedisReturns(t *testing.T) {
 	})
 }
 
-func TestRedisThatHangsDelaysOnlyTheExit(t *testing.T) {
+func TestHangingRedisDelaysOnlyClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const flushTimeout = 200 * time.Millisecond
 		r := New()

@@ -52,7 +52,7 @@ func TestRanRecently(t *testing.T) {
 	}
 }
 
-func TestMarkAliveReplacesALink(t *testing.T) {
+func TestMarkAliveReplacesSymlinkWithRegularFile(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "peer.sock")
 	check(t, os.Symlink("target", socket+".alive"))
 	check(t, MarkAlive(socket))

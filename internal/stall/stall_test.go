@@ -49,7 +49,7 @@ func stalledSeconds(phases []phase) (began, ended int) {
 	return began, ended
 }
 
-func TestDetector(t *testing.T) {
+func TestDetectorReportsPeriodsWithoutAHealthyOwner(t *testing.T) {
 	works := phase{seconds: 10, owner: "a"}
 	for name, tt := range map[string]struct {
 		phases       []phase

@@ -6,7 +6,7 @@ import (
 )
 
 // Idle ticks and heartbeats allocate nothing, whatever the size of the cluster.
-func TestIdleAllocatesNothing(t *testing.T) {
+func TestIdleCoreDoesNotAllocate(t *testing.T) {
 	for _, n := range sizes {
 		c, links, now := coreOf(n)
 		c.antiEntropy.nextFallbackAt = 1 << 60 // as if every ping were acknowledged

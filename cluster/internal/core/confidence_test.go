@@ -22,7 +22,7 @@ func (r *fixture) shownAs(id ID) string {
 
 // A peer that has lost most of its partners cannot tell which members are still running. It shows a
 // member as alive, and vouches for it to others, only after a new sign of life.
-func TestLosingMostPartnersMakesUnheardMembersSuspect(t *testing.T) {
+func TestLosingMostNeighboursMakesSilentMembersSuspect(t *testing.T) {
 	r := newFixture(t, 7)
 	heard := recOf(4).ID
 	beats := recOf(5).ID
@@ -58,7 +58,7 @@ func TestLosingMostPartnersMakesUnheardMembersSuspect(t *testing.T) {
 }
 
 // A peer doubts its view when it hears from no more than a third of its partners.
-func TestPeerDoubtsViewWhenOnlyAThirdIsHeard(t *testing.T) {
+func TestPeerDistrustsViewWhenOnlyAThirdOfNeighboursRespond(t *testing.T) {
 	for _, tt := range []struct {
 		members, heard int
 		want           bool
@@ -97,7 +97,7 @@ func TestPeerTrustsViewDespiteRefusedConnections(t *testing.T) {
 
 // A newcomer gives its partners time to respond before it doubts its view or considers itself cut
 // off.
-func TestNewcomerWaitsForItsPartners(t *testing.T) {
+func TestNewcomerWaitsForNeighboursBeforeReportingIsolation(t *testing.T) {
 	for _, tt := range []struct {
 		members       int
 		wait          time.Duration
@@ -158,7 +158,7 @@ func TestRefutationRestartsStreamOpenTimeout(t *testing.T) {
 
 // After hearing from too few partners for two ticks, a peer doubts its view. From then on, it shows
 // a member as alive only after a new sign of life.
-func TestDoubtedMemberNeedsANewSignOfLife(t *testing.T) {
+func TestDistrustedViewShowsMemberAliveOnlyAfterNewContact(t *testing.T) {
 	r := newFixture(t, 200)
 	heard := r.ringMemberAt(1)
 	unproven := r.ringMemberAt(2)
@@ -200,7 +200,7 @@ func TestDoubtedMemberNeedsANewSignOfLife(t *testing.T) {
 // A peer that was cut off trusts its view again once it hears from every partner in rotation,
 // provided that there are enough of them. Each letter is one partner: h is heard again, q is quiet,
 // and s is quiet and suspect.
-func TestPeerTrustsViewOncePartnersAreHeard(t *testing.T) {
+func TestPeerTrustsViewAgainOnceNeighboursRespond(t *testing.T) {
 	for partners, ends := range map[string]bool{"hhhhhh": true, "hhhhhq": false, "hhhhhs": true, "hhssss": false, "ss": false} {
 		r := newFixture(t, len(partners)+1)
 		r.hearOnly()
@@ -221,7 +221,7 @@ func TestPeerTrustsViewOncePartnersAreHeard(t *testing.T) {
 
 // A peer that hears few partners waits degradedObjectionWait for objections before it reaches a
 // verdict, even with a majority.
-func TestVerdictIsDelayedWhenFewPartnersAreHeard(t *testing.T) {
+func TestFailureVerdictIsDelayedWhenFewNeighboursRespond(t *testing.T) {
 	r := newFixture(t, 7)
 	r.hearOnly(r.table.rows[recOf(1).ID], r.table.rows[recOf(2).ID])
 	r.wait(silentAfter + TickEvery)
@@ -237,7 +237,7 @@ func TestVerdictIsDelayedWhenFewPartnersAreHeard(t *testing.T) {
 }
 
 // A peer that hears from no other member makes no accusations, and shows only itself as alive.
-func TestIsolatedPeerMakesNoAccusations(t *testing.T) {
+func TestIsolatedPeerDoesNotVoteAgainstOtherMembers(t *testing.T) {
 	r := newFixture(t, 4)
 	for i := 1; i < 4; i++ {
 		r.quiet[recOf(i).ID] = true
@@ -385,7 +385,7 @@ func TestPeerLogsAndRedialsWhenIsolationEnds(t *testing.T) {
 }
 
 // A peer that doubts its view shows a member as alive as soon as that member acknowledges a ping.
-func TestAckMarksDoubtedMemberAlive(t *testing.T) {
+func TestPingAckMarksMemberAliveInDistrustedView(t *testing.T) {
 	r := newFixture(t, 200)
 	far := r.ringMemberAt(100).ID
 	r.hearOnly(r.ringMemberAt(1))
@@ -414,7 +414,7 @@ func TestIsolatedPeerDoesNotAssumeBlockedUDP(t *testing.T) {
 
 // A single silent partner can keep a peer in doubt for a long time. Signs of life from that period
 // are discarded when most partners fall silent again, or when the last one does.
-func TestRenewedSilenceDiscardsOldSignsOfLife(t *testing.T) {
+func TestOldHeartbeatsAreDiscardedWhenNeighboursFallSilentAgain(t *testing.T) {
 	for why, recovers := range map[string]bool{"few are heard again": true, "none is heard": false} {
 		r := newFixture(t, 200)
 		far := r.ringMemberAt(100).ID

@@ -20,7 +20,7 @@ func (r *fixture) receiveNews(from ID, s string, change ...func(*Record)) *Outpu
 }
 
 // A verdict that may come from the other side of a partition does not take effect immediately.
-func TestSecondHandVerdictMayNeedConfirmation(t *testing.T) {
+func TestGossipedVerdictNeedsConfirmationIfPartitionIsPossible(t *testing.T) {
 	other := recOf(1).ID
 	nothing := func(*fixture) {}
 	for _, tt := range []struct {
@@ -51,7 +51,7 @@ func TestSecondHandVerdictMayNeedConfirmation(t *testing.T) {
 }
 
 // A peer that doubts its view does not vouch for the suspicions that it announces.
-func TestDoubtingPeerDoesNotVouchForSuspicions(t *testing.T) {
+func TestPeerThatDistrustsItsViewGossipsSuspicionsWithoutSender(t *testing.T) {
 	for _, tt := range []struct {
 		rec     string
 		doubt   time.Duration
@@ -231,7 +231,7 @@ func TestNewIncarnationClearsSilenceAndCrashEvidence(t *testing.T) {
 
 // When an unreachable member raises its incarnation, its partners accuse it again immediately. If a
 // silent member has not been accused yet, a new incarnation does not reset its silence timer.
-func TestFaultyMemberIsAccusedInNewIncarnation(t *testing.T) {
+func TestNewIncarnationDoesNotStopVotesAgainstFaultyMember(t *testing.T) {
 	for before, want := range map[Evidence]Evidence{NoRoute: NoRoute, Hears: Silent} {
 		r := newFixture(t, 7)
 		r.setOwnEvidence(before)
@@ -263,7 +263,7 @@ func TestVotesForFutureIncarnationAreKept(t *testing.T) {
 }
 
 // While two partners accuse a member and one hears it, the peer requests votes on every tick.
-func TestDisputedAccusationRepeatsVoteRequest(t *testing.T) {
+func TestVoteRequestIsRepeatedWhileNeighboursDisagree(t *testing.T) {
 	for votes, want := range map[string]bool{"ssh...": true, "sh....": false, "ssss..": false} {
 		r := newFixture(t, 7)
 		r.votes(votes)
@@ -291,7 +291,7 @@ func TestPeerOutOfRotationDelaysVerdicts(t *testing.T) {
 }
 
 // A suspect is declared failed after suspectTimeout, even without a verdict from SWIM.
-func TestSuspectFailsWithoutSwim(t *testing.T) {
+func TestSuspectIsDeclaredFailedAfterTimeoutWithoutSWIMVerdict(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("ssss..")
 	began := r.now

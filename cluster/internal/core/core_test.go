@@ -23,7 +23,7 @@ func TestNew(t *testing.T) {
 	}
 }
 
-func TestStatsCountMembersAndPartners(t *testing.T) {
+func TestStatsCountMembersAndNeighbours(t *testing.T) {
 	r := newLoneFixture(t)
 	if s := r.Stats(); s.Joined || s.Known != 1 || s.Partners != 0 {
 		t.Errorf("Stats() of a lone peer = %+v, want not joined, 1 known and no neighbours", s)

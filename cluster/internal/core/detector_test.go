@@ -9,7 +9,7 @@ import (
 
 // A peer watches three members on each side of the ring and dials those on one side. It watches one
 // extra member for each suspect among them.
-func TestPeerWatchesThreeMembersOnEachSide(t *testing.T) {
+func TestPeerWatchesThreeMembersOnEachSideOfTheRing(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 4, 7, 8, 50} {
 		c, _, _ := coreOf(n)
 		if want := min(n-1, 2*watchWidth); len(c.watches.partners) != want {
@@ -39,7 +39,7 @@ func TestPeerWatchesThreeMembersOnEachSide(t *testing.T) {
 }
 
 // A peer watches one extra member for each silent partner.
-func TestEachSilentPartnerAddsAnExtraWatch(t *testing.T) {
+func TestPeerWatchesOneExtraMemberPerSilentNeighbour(t *testing.T) {
 	r := newFixture(t, 50)
 	before := len(r.watches.partners)
 	for _, p := range r.watches.partners[:2] {
@@ -52,7 +52,7 @@ func TestEachSilentPartnerAddsAnExtraWatch(t *testing.T) {
 }
 
 // Watching is mutual, and a peer votes on exactly the members that it watches.
-func TestPartnersAreMutual(t *testing.T) {
+func TestRingNeighboursWatchEachOther(t *testing.T) {
 	for _, n := range []int{2, 5, 7, 8, 13, 40} {
 		watches := map[ID][]ID{}
 		for i := range n {
@@ -80,7 +80,7 @@ func TestPartnersAreMutual(t *testing.T) {
 }
 
 // When a partner leaves, the peer closes both streams and stops watching it.
-func TestDepartedPartnerIsNoLongerWatched(t *testing.T) {
+func TestDepartedNeighbourIsNoLongerWatched(t *testing.T) {
 	r := newFixture(t, 7)
 	rec := r.table.export(r.subject)
 	rec.State = Left
@@ -115,7 +115,7 @@ func TestRewatchedMemberGetsANewStream(t *testing.T) {
 }
 
 // A silent partner is redialled before it is accused, with only one dial in flight at a time.
-func TestSilentPartnerIsRedialledBeforeAccusation(t *testing.T) {
+func TestSilentNeighbourIsRedialledBeforeFailureVote(t *testing.T) {
 	r := newFixture(t, 4)
 	r.quiet[r.subject.ID] = true
 	dials := func(d time.Duration) (n int) {
@@ -216,7 +216,7 @@ func TestVoteReplyWaitsUntilStreamReopens(t *testing.T) {
 
 // Accusations against a silent suspect are repeated only to that suspect. Otherwise they would
 // dominate the traffic after a mass failure.
-func TestAccusationsOfSilentSuspectAreRateLimited(t *testing.T) {
+func TestVotesAgainstSilentSuspectAreRateLimited(t *testing.T) {
 	r := newFixture(t, 7)
 	r.quiet[r.subject.ID] = true
 	r.wait(silentAfter + TickEvery)
@@ -240,7 +240,7 @@ func TestAccusationsOfSilentSuspectAreRateLimited(t *testing.T) {
 
 // If a suspect still sends heartbeats, the peer prompts it to refute once per refutePromptEvery,
 // not on every heartbeat.
-func TestPromptsToRefuteAreRateLimited(t *testing.T) {
+func TestRequestsToRefuteASuspicionAreRateLimited(t *testing.T) {
 	r := newFixture(t, 4)
 	rec := r.table.export(r.subject)
 	rec.State = Suspect
@@ -310,7 +310,7 @@ func TestInputsWithInvalidIDsLeaveTableIntact(t *testing.T) {
 }
 
 // Stream and dial events are ignored for a member that is not a partner.
-func TestOnlyPartnersAreWatched(t *testing.T) {
+func TestStreamEventsOfUnwatchedMembersAreIgnored(t *testing.T) {
 	r := newFixture(t, 30)
 	r.subject = r.ringMemberAt(15)
 	r.playPartnerEvents("in out heard broke refused answered")
@@ -370,7 +370,7 @@ func (r *fixture) dialsTo(p *memberRow) (dials string) {
 }
 
 // Each row gives a sequence of events for a healthy partner, and the evidence that results.
-func TestPartnerEventsProduceExpectedEvidence(t *testing.T) {
+func TestStreamAndDialEventsDetermineLivenessEvidence(t *testing.T) {
 	for _, tt := range []struct {
 		why, script string
 		want        Evidence
@@ -398,7 +398,7 @@ func TestPartnerEventsProduceExpectedEvidence(t *testing.T) {
 
 // Each row gives a sequence of events for a healthy partner, and the dials expected if that partner
 // comes after or before this peer on the ring.
-func TestPartnerIsDialledOnlyWhenNeeded(t *testing.T) {
+func TestNeighbourIsDialledOnlyWhenNeeded(t *testing.T) {
 	for _, tt := range []struct{ why, script, after, before string }{
 		{"never while all is well", "6s in", "", ""},
 		{"at once after a break", "broke", "s", "p"},
@@ -426,7 +426,7 @@ func TestPartnerIsDialledOnlyWhenNeeded(t *testing.T) {
 }
 
 // Silent partners are redialled round robin, watchWidth per tick.
-func TestSilentPartnersAreRedialledRoundRobin(t *testing.T) {
+func TestSilentNeighboursAreRedialledRoundRobin(t *testing.T) {
 	r := newFixture(t, 7)
 	r.hearOnly()
 	for range 2 {
@@ -448,7 +448,7 @@ func TestSilentPartnersAreRedialledRoundRobin(t *testing.T) {
 
 // A peer sends accusations and retractions immediately, and requests a reply only to accusations.
 // It sends no vote when it reconnects to a member that it has not accused.
-func TestAccusationsAndRetractionsAreSentAtOnce(t *testing.T) {
+func TestFailureVotesAndRetractionsAreSentImmediately(t *testing.T) {
 	r := newFixture(t, 7)
 	for _, tt := range []struct {
 		script string
@@ -477,7 +477,7 @@ func TestOwnVoteCompletesAMajority(t *testing.T) {
 
 // Accusations are repeated to all partners, except those against a silent suspect. Each repetition
 // has a higher sequence number, so that it is not dropped as a duplicate.
-func TestRenewedAccusationReachesExpectedMembers(t *testing.T) {
+func TestFailureVoteIsResentToNeighboursUnlessSuspectIsSilent(t *testing.T) {
 	for _, tt := range []struct {
 		rec  string
 		says Evidence
@@ -501,7 +501,7 @@ func TestRenewedAccusationReachesExpectedMembers(t *testing.T) {
 }
 
 // When the clock starts at 0, a new partner's zero timestamp does not count as a recent heartbeat.
-func TestNewPartnerIsNotHeardAtTheStart(t *testing.T) {
+func TestZeroTimestampDoesNotCountAsRecentHeartbeat(t *testing.T) {
 	c := New(Config{Self: recOf(0)}, 0)
 	c.Step(time.Millisecond, Table{From: recOf(1).ID, Records: tableOf(4)})
 	if n := c.watches.countHeard(); n != 0 {
@@ -525,7 +525,7 @@ func TestHeartbeatDelaysFailure(t *testing.T) {
 
 // An unreachable peer returns to rotation when a partner connects to it. Its own outbound streams
 // do not count.
-func TestOnlyAnIncomingStreamProvesTheAddress(t *testing.T) {
+func TestUnreachablePeerRecoversOnlyAfterInboundConnection(t *testing.T) {
 	for script, want := range map[string]State{"out 50ms": Suspect, "in 50ms": Alive} {
 		r := newFixture(t, 4)
 		r.receiveClaim("1 suspect unreachable")
@@ -570,7 +570,7 @@ func TestDelaysCountAsLossOnlyOnWorkingStreams(t *testing.T) {
 }
 
 // Partners get the full time to object, however long this peer stalls during the wait.
-func TestObjectionWaitsPauseDuringAStall(t *testing.T) {
+func TestProcessPauseDoesNotShortenWaitForOpposingVotes(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
 		do   func(r *fixture)
@@ -598,7 +598,7 @@ func TestObjectionWaitsPauseDuringAStall(t *testing.T) {
 
 // A peer that stalled does not consider itself cut off, whether or not it had heard its partners
 // before.
-func TestStalledPeerDoesNotReportIsolation(t *testing.T) {
+func TestPausedPeerDoesNotReportIsolation(t *testing.T) {
 	for _, heard := range []int{0, 3} {
 		r := newLoneFixture(t)
 		r.step(Table{From: recOf(1).ID, Records: tableOf(4)})
@@ -616,7 +616,7 @@ func TestStalledPeerDoesNotReportIsolation(t *testing.T) {
 
 // When a peer stalls repeatedly, its timers stop during each stall and run at one eighth of normal
 // speed in between. The peer soon stops vouching for a silent member, and eventually accuses it.
-func TestRepeatedStallsDelayAccusations(t *testing.T) {
+func TestRepeatedProcessPausesDelayFailureVotes(t *testing.T) {
 	r := newFixture(t, 4)
 	r.quiet[r.subject.ID] = true
 	ticks := 0
@@ -637,7 +637,7 @@ func TestRepeatedStallsDelayAccusations(t *testing.T) {
 
 // A peer that stalls repeatedly keeps the evidence in a member's favour (heartbeats and votes)
 // while it waits, but lets accusations expire.
-func TestRepeatedStallsExpireOnlyAccusations(t *testing.T) {
+func TestRepeatedProcessPausesExpireFailureVotesButNotAliveVotes(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("hhs...")
 	r.quiet[r.subject.ID] = true
@@ -654,7 +654,7 @@ func TestRepeatedStallsExpireOnlyAccusations(t *testing.T) {
 }
 
 // A dial's timer keeps running while this peer stalls, so a timeout just after a stall is ignored.
-func TestDialTimeoutAfterAStallIsIgnored(t *testing.T) {
+func TestDialTimeoutAfterProcessPauseIsIgnored(t *testing.T) {
 	for wait, want := range map[time.Duration]Evidence{0: Hears, stallWindow: NoRoute} {
 		r := newFixture(t, 4)
 		r.wait(2 * redialAfter)
@@ -669,7 +669,7 @@ func TestDialTimeoutAfterAStallIsIgnored(t *testing.T) {
 }
 
 // A late echo just after a stall does not count as packet loss.
-func TestLateEchoAfterAStallIsNotPacketLoss(t *testing.T) {
+func TestLateHeartbeatEchoAfterProcessPauseIsNotPacketLoss(t *testing.T) {
 	r := newFixture(t, 4)
 	r.step(Stall{Gap: time.Second})
 	r.step(Tick{Links: []Link{{Peer: r.subject.ID, Outbound: true, EchoWait: time.Second}}})
@@ -679,7 +679,7 @@ func TestLateEchoAfterAStallIsNotPacketLoss(t *testing.T) {
 }
 
 // A stall extends the silence timeout by exactly the length of the stall.
-func TestStallExtendsSilenceTimeoutByItsLength(t *testing.T) {
+func TestSilenceTimeoutIsExtendedByLengthOfProcessPause(t *testing.T) {
 	for script, want := range map[string]Evidence{"quiet 2s": Hears, "quiet 2200ms": Silent} {
 		r := newFixture(t, 4)
 		r.step(Stall{Gap: 500 * time.Millisecond})

@@ -178,7 +178,7 @@ func TestVotesProduceExpectedVerdict(t *testing.T) {
 
 // Only each partner's newest vote counts, and only if it is unexpired and for the current
 // incarnation.
-func TestOnlyNewestValidVotePerPartnerCounts(t *testing.T) {
+func TestOnlyNewestValidVotePerNeighbourCounts(t *testing.T) {
 	v := func(r *fixture, from int, incarnation, seq uint64, e Evidence) {
 		r.step(VoteReceived{Vote{About: r.subject.ID, From: recOf(from).ID, Incarnation: incarnation, Seq: seq, Evidence: e}})
 	}
@@ -296,7 +296,7 @@ func newsTo(sends []Send, to, about ID) (rec *Record) {
 
 // When SWIM reports a member as dead, the peer asks that member's partners to vote. It accepts
 // SWIM's verdict only if none of them hears the member.
-func TestSWIMVerdictNeedsPartnerConfirmation(t *testing.T) {
+func TestSWIMVerdictNeedsNeighbourConfirmation(t *testing.T) {
 	for _, tt := range []struct {
 		why, votes string
 		level      uint8
@@ -344,7 +344,7 @@ func TestSWIMVerdictNeedsPartnerConfirmation(t *testing.T) {
 
 // A peer that hears an accused member objects to the accusation. It normally sends the objection to
 // all partners, but only to the accuser if it has recently objected or stalled.
-func TestPeerObjectsWhenItHearsAccusedMember(t *testing.T) {
+func TestPeerOpposesFailureVoteWhileItReceivesHeartbeats(t *testing.T) {
 	r := newFixture(t, 4)
 	answers := func(e Evidence) (n int) { // returns the number of recipients of a Hears vote
 		r.sends = nil
@@ -398,7 +398,7 @@ func TestVotesOnUnwatchedMemberCauseNoVerdict(t *testing.T) {
 }
 
 // However many partners are silent, each tick renews at most watchWidth accusations.
-func TestAccusationRenewalsPerTickAreLimited(t *testing.T) {
+func TestFailureVoteRenewalsPerTickAreLimited(t *testing.T) {
 	r := newFixture(t, 8)
 	for _, p := range r.watches.partners[1:] {
 		r.quiet[p.ID] = true
@@ -425,7 +425,7 @@ func TestAccusationRenewalsPerTickAreLimited(t *testing.T) {
 }
 
 // A report of a refused connection makes the peer dial the member. A report of silence does not.
-func TestReportedRefusalTriggersADial(t *testing.T) {
+func TestReportOfRefusedConnectionTriggersADial(t *testing.T) {
 	r := newFixture(t, 7)
 	r.now += time.Second
 	r.wait(0)
@@ -443,7 +443,7 @@ func TestReportedRefusalTriggersADial(t *testing.T) {
 
 // A peer does not count its own stall as its partners' silence. It accuses them only after a
 // limited grace period.
-func TestOwnStallDoesNotCountAsPartnerSilence(t *testing.T) {
+func TestOwnProcessPauseDoesNotCountAsNeighbourSilence(t *testing.T) {
 	r := newFixture(t, 4)
 	const gap = 10 * time.Second
 	r.now += gap
@@ -498,7 +498,7 @@ func TestFailedMemberIsUnscheduledAndCanRefute(t *testing.T) {
 }
 
 // If an accusation is retracted and then repeated, the wait for objections restarts.
-func TestRetractionRestartsObjectionWait(t *testing.T) {
+func TestRetractedVoteRestartsWaitForOpposingVotes(t *testing.T) {
 	for votes, wait := range map[string]time.Duration{".r": crashObjectionWait, "ss": silenceObjectionWait} {
 		r := newFixture(t, 7)
 		r.votes(votes)
@@ -517,7 +517,7 @@ func TestRetractionRestartsObjectionWait(t *testing.T) {
 }
 
 // A peer that loses packets may miss every objection, so it needs a majority.
-func TestLossyPeerNeedsAMajority(t *testing.T) {
+func TestPeerWithPacketLossNeedsMajorityToSuspectAMember(t *testing.T) {
 	for accusers, want := range map[int]State{3: Alive, 4: Suspect} {
 		r := newFixture(t, 7)
 		r.votes("ss")
@@ -603,7 +603,7 @@ func TestUnconfirmedSWIMVerdictRepeatsVoteRequest(t *testing.T) {
 // A peer with heavy packet loss may be a member's only accuser, and may miss every response to a
 // single vote request. The peer therefore repeats the request on every tick, until a partner
 // replies that it still hears the member.
-func TestLoneAccuserAsksUntilItIsAnswered(t *testing.T) {
+func TestSoleVoterRepeatsVoteRequestUntilItGetsAReply(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("s.....")
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
@@ -656,7 +656,7 @@ func TestSWIMVerdictOnReturnedMemberRequestsVotes(t *testing.T) {
 
 // suspectTimeout applies only to suspects: one accusation does not fail a member that has been
 // alive for that long.
-func TestOneAccusationDoesNotFailALiveMember(t *testing.T) {
+func TestSingleVoteDoesNotMarkLiveMemberFailed(t *testing.T) {
 	r := newFixture(t, 7)
 	r.wait(suspectTimeout)
 	r.votes(".s....")
@@ -668,7 +668,7 @@ func TestOneAccusationDoesNotFailALiveMember(t *testing.T) {
 
 // When a member becomes a partner again, earlier accusations do not shorten the wait for
 // objections.
-func TestNewWatchRestartsObjectionWait(t *testing.T) {
+func TestWatchingMemberAgainRestartsWaitForOpposingVotes(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("hr....")
 	newcomers := tableOf(100)[7:]
@@ -689,7 +689,7 @@ func TestNewWatchRestartsObjectionWait(t *testing.T) {
 // SWIM may still consider a member dead after the member has returned. If the member is then
 // accused again, its partners get time to object, even though they were asked about SWIM's verdict
 // earlier.
-func TestStaleSWIMVerdictWaitsForObjections(t *testing.T) {
+func TestStaleSWIMVerdictWaitsForOpposingVotes(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.quiet[r.subject.ID] = true
@@ -706,7 +706,7 @@ func TestStaleSWIMVerdictWaitsForObjections(t *testing.T) {
 // This peer watches a member as an extra partner, so it has no vote. SWIM reports the member as
 // dead, and a stale accusation from a partition agrees. The peer still hears the member, so it must
 // not suspect it.
-func TestExtraPartnerDoesNotSuspectWhatItHears(t *testing.T) {
+func TestNonVotingWatcherDoesNotSuspectRespondingMember(t *testing.T) {
 	r := newFixture(t, 12)
 	at := slices.Index(r.table.ring, r.self)
 	for i := 1; i < watchWidth; i++ {

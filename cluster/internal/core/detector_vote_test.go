@@ -32,7 +32,7 @@ func (r *fixture) sentVotes() (votes []Vote) {
 
 // A vote may come from a member that, on this peer's ring, is not a partner of the subject. If the
 // voter is in rotation, its vote still counts and increases the number of voters.
-func TestVoteFromLiveNonPartnerCounts(t *testing.T) {
+func TestVoteFromLiveNonNeighbourCounts(t *testing.T) {
 	for _, tt := range []struct {
 		voter       string
 		incarnation uint64
@@ -91,7 +91,7 @@ func TestVoteSequenceNumbersIncrease(t *testing.T) {
 
 // A peer dials a member to verify a reported refusal, unless the report is outdated, the peer
 // already accuses the member, or a dial is recent or in flight.
-func TestReportedRefusalIsVerifiedOnlyWhenNeeded(t *testing.T) {
+func TestReportOfRefusedConnectionIsVerifiedOnlyWhenNeeded(t *testing.T) {
 	for _, tt := range []struct {
 		why    string
 		before func(r *fixture)

@@ -58,7 +58,7 @@ func TestRingPositionsAreStableAcrossVersions(t *testing.T) {
 // A peer dials the partners that follow it on the ring, and waits to be dialled by those that
 // precede it. It dials extra partners on both sides, because they do not know that they are being
 // watched.
-func TestPeerDialsSuccessorsAndExtraPartners(t *testing.T) {
+func TestPeerDialsSuccessorsAndExtraNeighbours(t *testing.T) {
 	for _, tt := range []struct{ why, line, after, before string }{
 		{"three on either side", "hhhh", "ddd.", "www."},
 		{"a suspect is not one of the three", "shhhh", "dddd.", "wwww."},
@@ -77,7 +77,7 @@ func TestPeerDialsSuccessorsAndExtraPartners(t *testing.T) {
 	}
 }
 
-func TestAnswerAfterARefusalEndsTheExtraWatch(t *testing.T) {
+func TestExtraMemberIsUnwatchedOnceNeighbourAcceptsConnections(t *testing.T) {
 	r := newFixture(t, 30)
 	r.setNeighbours(1, "r")
 	r.step(StreamUp{Peer: r.ringMemberAt(1).ID, Outbound: true})
@@ -99,7 +99,7 @@ func TestNormalHeartbeatGapAddsNoWatches(t *testing.T) {
 // When an extra partner that precedes this peer on the ring becomes a regular partner, that partner
 // becomes the dialler. This peer closes its outbound stream, but still probes the partner's
 // address.
-func TestPromotedExtraPartnerBecomesTheDialler(t *testing.T) {
+func TestOutboundStreamClosesWhenPredecessorBecomesRegularNeighbour(t *testing.T) {
 	r := newFixture(t, 30)
 	r.setNeighbours(-1, "q")
 	usual := r.ringMemberAt(-4)
@@ -142,7 +142,7 @@ func TestRingWalkIsBounded(t *testing.T) {
 
 // This peer accuses its predecessor on the ring. Each row gives the state of its successors (see
 // setNeighbours), and marks with t those that receive the accusation.
-func TestAccusationIsSentToEligibleVoters(t *testing.T) {
+func TestFailureVoteIsSentToEligibleVoters(t *testing.T) {
 	for _, tt := range []struct{ why, line, want string }{
 		{"this peer is the first of three", "hhh", "tt."},
 		{"a suspect has no vote", "shhh", ".tt."},
@@ -168,7 +168,7 @@ func TestAccusationIsSentToEligibleVoters(t *testing.T) {
 
 // Partners that are suspect or refuse connections have no vote. With three of six partners in that
 // state, two votes are a majority.
-func TestPartnersWithoutAVoteAreNotWaitedFor(t *testing.T) {
+func TestMajorityExcludesNeighboursThatCannotVote(t *testing.T) {
 	for why, disable := range map[string]func(*fixture, *memberRow){
 		"suspect": func(r *fixture, p *memberRow) { r.receiveOwnNews("1 suspect lossy", p.ID) },
 		"refuses": (*fixture).refuse,

@@ -398,7 +398,7 @@ func TestInvariantsHoldInEveryEventOrder(t *testing.T) {
 
 // A cluster and its clone produce the same outputs from the same inputs. The model checker relies
 // on this.
-func TestSameInputsSameOutputs(t *testing.T) {
+func TestSameInputsProduceSameOutputs(t *testing.T) {
 	k := &walker{seed: maphash.MakeSeed()}
 	for seed := range uint64(10) {
 		g := rng(seed)

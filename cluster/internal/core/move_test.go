@@ -57,7 +57,7 @@ func TestMemberIsNotifiedOfDuplicateID(t *testing.T) {
 
 // After a move, the new instance replaces the old one. It keeps the tags and resets everything
 // else.
-func TestMoveReplacesInstanceAndKeepsTags(t *testing.T) {
+func TestAddressChangeReplacesInstanceAndKeepsTags(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(SetMetadata{Body: []byte("tags")})
 	r.receiveClaim("1 suspect unreachable")
@@ -77,7 +77,7 @@ func TestMoveReplacesInstanceAndKeepsTags(t *testing.T) {
 
 // The old instance has refuted being replaced by an instance with a high ID. A move still replaces
 // the old instance, even though the new ID is lower than the refuted ID.
-func TestMoveReplacesInstanceAfterARefutation(t *testing.T) {
+func TestAddressChangeReplacesInstanceAfterARefutation(t *testing.T) {
 	r := newFixture(t, 3)
 	old := r.self
 	ahead := recOf(9)

@@ -80,7 +80,7 @@ func checkPartition(t *testing.T, cut, heal cost, falseSuspicions int) {
 
 // A cluster of 1,000 members, the largest documented size, detects a partition and heals within the
 // same limits as a small cluster.
-func TestPartitionOfAThousand(t *testing.T) {
+func TestThousandMembersDetectAndHealPartitionInTime(t *testing.T) {
 	slow.Long(t)
 	slow.WithoutRace(t)
 	cut, heal, falseSuspicions := partition(t, 1000)

@@ -17,7 +17,7 @@ func parseRemembered(t testing.TB, s string, absent time.Duration) RememberedMem
 
 // Each row lists the members in the table, and whether the remembered peer "5 a 9" then counts as
 // seen.
-func TestRememberedPeerIsMatchedByNameOrAddress(t *testing.T) {
+func TestSavedPeerIsMatchedByNameOrAddress(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members string
@@ -48,7 +48,7 @@ func TestRememberedPeerIsMatchedByNameOrAddress(t *testing.T) {
 }
 
 // A remembered peer with this peer's own name is dialled, but is not reported as unseen.
-func TestRememberedNamesakeIsDialledButNotReported(t *testing.T) {
+func TestSavedPeerWithOwnNameIsDialledButNotReportedMissing(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 "+r.self.Name+" 9 alive", 0)}})
 	got := r.contacted(time.Second)
@@ -60,7 +60,7 @@ func TestRememberedNamesakeIsDialledButNotReported(t *testing.T) {
 
 // A peer that starts without seeds dials each of its ten remembered members once in its first tick,
 // even though they had all left the cluster.
-func TestStartWithoutSeedsDialsRememberedPeers(t *testing.T) {
+func TestStartWithoutSeedsDialsSavedPeers(t *testing.T) {
 	r := newLoneFixture(t)
 	for i := 1; i <= 10; i++ {
 		r.step(Remembered{[]RememberedMember{parseRemembered(t, fmt.Sprintf("%d m%d %d left", i, i, i), time.Hour)}})
@@ -71,7 +71,7 @@ func TestStartWithoutSeedsDialsRememberedPeers(t *testing.T) {
 }
 
 // A remembered peer is dialled as often as a lost member.
-func TestRememberedPeerBacksOff(t *testing.T) {
+func TestDialsToSavedPeerBackOff(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 a 9 alive", 0)}})
 	if n := r.contacted(time.Minute)[5]; n < 24 || n > 40 {
@@ -81,7 +81,7 @@ func TestRememberedPeerBacksOff(t *testing.T) {
 
 // A remembered peer's absence grows only while this peer is running. After ForgetAfter it is
 // forgotten, which is reported once.
-func TestRememberedPeerAgesOnlyWhileRunning(t *testing.T) {
+func TestAbsenceOfSavedPeerExcludesLocalDowntime(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 a 9 failed", r.cfg.ForgetAfter-time.Minute)}})
 	r.wait(time.Second)

@@ -49,7 +49,7 @@ func TestOwnSideOfPartitionStaysInRotation(t *testing.T) {
 
 // A roll call may reach too few members on this side of a partition. A peer that still hears a
 // partner tolerates two failed roll calls, and doubts its view only after the third.
-func TestPeerDoubtsViewAfterThirdFailedRollCall(t *testing.T) {
+func TestPeerDistrustsViewAfterThirdUnansweredRollCall(t *testing.T) {
 	for unanswered, wantDoubt := range []bool{false, false, false, true} {
 		r := newFixture(t, 60)
 		for i := range 30 { // one side of the ring is beyond the partition
@@ -78,7 +78,7 @@ func TestPeerDoubtsViewAfterThirdFailedRollCall(t *testing.T) {
 // When a partition heals, stale accusations from the other side arrive by UDP before the streams
 // reopen. The peer responds to the accusers, but does not declare itself mute, however many there
 // are.
-func TestAccusationsAcrossAPartitionAreOutdated(t *testing.T) {
+func TestPeerStaysAliveDespiteStaleVotesFromHealedPartition(t *testing.T) {
 	for _, tt := range []struct {
 		accusersAre string
 		members     int

@@ -113,7 +113,7 @@ func (r *fixture) delayHeartbeats(n int, d time.Duration) {
 
 // An outage counts as a relapse unless the network was at fault. Each row gives a sequence of
 // events, and how much longer this peer must then stay healthy before it returns.
-func TestRepeatOutageIsDampedUnlessNetworkFailed(t *testing.T) {
+func TestRepeatOutageTriggersFlapDampingUnlessNetworkFailed(t *testing.T) {
 	const free = 0
 	for _, tt := range []struct {
 		why     string
@@ -284,7 +284,7 @@ func TestOutagesAreLogged(t *testing.T) {
 
 // On a host with packet loss, partners fall silent for seconds, so the peer watches extra partners.
 // The new links have shown no delay yet, but that must not put the host back in rotation.
-func TestExtraPartnersDoNotEndPacketLoss(t *testing.T) {
+func TestPeerWithPacketLossStaysSuspectAfterGainingNeighbours(t *testing.T) {
 	r := newStartedFixture(t, 16)
 	r.delayHeartbeats(2*watchWidth, 10*time.Second)
 	for _, p := range r.watches.partners[:watchWidth] {

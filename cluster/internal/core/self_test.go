@@ -143,7 +143,7 @@ func TestPeerConfirmsThatItIsOutOfRotation(t *testing.T) {
 }
 
 // Each further relapse within relapseWindow doubles how long the member must be healthy.
-func TestDampingDoublesWithEachRelapse(t *testing.T) {
+func TestFlapDampingDoublesWithEachRepeatOutage(t *testing.T) {
 	r := newFixture(t, 7)
 	for relapse, want := range []time.Duration{0, minDamping, 2 * minDamping, 4 * minDamping, 8 * minDamping, maxDamping, maxDamping} {
 		rec := r.table.export(r.self)
@@ -174,7 +174,7 @@ func TestDampingDoublesWithEachRelapse(t *testing.T) {
 }
 
 // Verdicts that arrive less than silentAfter apart count as a single outage.
-func TestOneOutageCountsOnce(t *testing.T) {
+func TestVerdictsInQuickSuccessionCountAsOneOutage(t *testing.T) {
 	for gap, relapse := range map[time.Duration]bool{time.Millisecond: false, time.Second: false, silentAfter: true} {
 		r := newFixture(t, 7)
 		r.receiveClaim("1 failed crashed")
@@ -234,7 +234,7 @@ func TestVotesOnSelfAreOrderedBoundedAndExpire(t *testing.T) {
 }
 
 // For damping, a stall counts neither as healthy time nor as time in rotation.
-func TestStallDoesNotShortenDamping(t *testing.T) {
+func TestProcessPauseDoesNotShortenFlapDamping(t *testing.T) {
 	r := newFixture(t, 7)
 	stall := func(d time.Duration) {
 		r.now += d
@@ -260,7 +260,7 @@ func TestStallDoesNotShortenDamping(t *testing.T) {
 }
 
 // A stall does not count towards the time that a peer has been cut off.
-func TestStallDoesNotCountAsIsolationTime(t *testing.T) {
+func TestProcessPauseDoesNotCountAsIsolationTime(t *testing.T) {
 	r := newFixture(t, 7)
 	for _, p := range r.watches.partners {
 		r.quiet[p.ID] = true
@@ -319,7 +319,7 @@ func TestLeaveWorksAtMaximumIncarnation(t *testing.T) {
 }
 
 // A damped peer returns to rotation even if a suspect partner stays silent.
-func TestDampedPeerReturnsDespiteSilentSuspect(t *testing.T) {
+func TestFlapDampingEndsEvenIfSuspectNeighbourStaysSilent(t *testing.T) {
 	r := newFixture(t, 3)
 	rec := r.table.export(r.subject)
 	rec.State = Suspect
@@ -338,7 +338,7 @@ func TestDampedPeerReturnsDespiteSilentSuspect(t *testing.T) {
 }
 
 // A partner that accuses an earlier incarnation of this peer is sent the current record.
-func TestAccuserOfOldIncarnationGetsCurrentRecord(t *testing.T) {
+func TestVoteAgainstOldIncarnationGetsCurrentRecordInReply(t *testing.T) {
 	for says, want := range map[Evidence]bool{Silent: true, Hears: false} {
 		r := newFixture(t, 7)
 		r.receiveClaim("1 suspect overdue")

@@ -47,7 +47,7 @@ func failedRecs(n int) (recs []Record) {
 
 // After a move, pings cannot reveal whose table differs, so the peer tries a table exchange with
 // each partner until one responds.
-func TestMoveRetriesTableExchangeUntilOneSucceeds(t *testing.T) {
+func TestTableExchangeAfterAddressChangeIsRetriedUntilSuccess(t *testing.T) {
 	r := newFixture(t, 7)
 	if got := r.contacted(time.Second); len(got) > 0 {
 		t.Errorf("contacts before the move = %v, want none", got)
@@ -74,7 +74,7 @@ func TestExchangeAtNewAddressBacksOff(t *testing.T) {
 }
 
 // Each row gives the known members, and which of them the peer tries to reconnect to.
-func TestReconnectDialsOnlyMembersThatMayReturn(t *testing.T) {
+func TestReconnectDialsFailedMembersButNotThoseThatLeft(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members []string
@@ -217,7 +217,7 @@ func TestOwnAddressIsNotDialled(t *testing.T) {
 
 // A forgotten member is dialled only rarely. Receiving its table shows that it is back, and resets
 // the backoff.
-func TestForgottenAreDialledRarely(t *testing.T) {
+func TestForgottenMembersAreDialledRarely(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Gossip{Records: []Record{parseMember(t, "5 a 1 forgotten")}})
 	r.contacted(2 * forgottenReconnectWait)
@@ -232,7 +232,7 @@ func TestForgottenAreDialledRarely(t *testing.T) {
 
 // Remembered peers that never return do not use up the dial budget: each of them is dialled, and a
 // newly lost member is still dialled often.
-func TestRememberedPeersShareTheDialBudget(t *testing.T) {
+func TestSavedPeersShareTheDialBudget(t *testing.T) {
 	r := newFixture(t, 3)
 	var peers []RememberedMember
 	for i := range 40 {
@@ -253,7 +253,7 @@ func TestRememberedPeersShareTheDialBudget(t *testing.T) {
 
 // Tables that differ for a second are exchanged, with backoff while they keep differing. Equal
 // tables are not exchanged.
-func TestExchangeWhenTablesDiffer(t *testing.T) {
+func TestTablesAreExchangedWhenHashesDiffer(t *testing.T) {
 	r := newFixture(t, 3)
 	id := recOf(1).ID
 	exchanges := func(hash uint64, d time.Duration) (n int) {
@@ -465,7 +465,7 @@ func TestNoTablesAreExchangedWhileAcksMatch(t *testing.T) {
 }
 
 // An ack is a sign of life from its sender, partner or not, and relays other members' heartbeats.
-func TestAckCarriesSignsOfLife(t *testing.T) {
+func TestPingAckCarriesHeartbeats(t *testing.T) {
 	r := newFixture(t, 20)
 	r.wait(5 * time.Second)
 	sender := r.ringMemberAt(8).ID
@@ -480,7 +480,7 @@ func TestAckCarriesSignsOfLife(t *testing.T) {
 }
 
 // Stats lists a remembered member as unseen until it reappears or is forgotten.
-func TestStatsListUnseenRememberedMembers(t *testing.T) {
+func TestStatsListSavedMembersThatHaveNotReappeared(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
 	r.step(Gossip{Records: []Record{parseMember(t, "8 b 2 alive")}})
@@ -501,7 +501,7 @@ func TestStatsListUnseenRememberedMembers(t *testing.T) {
 }
 
 // A remembered member is forgotten by name, even if the gossip refers to an earlier instance.
-func TestRememberedMemberIsForgottenByName(t *testing.T) {
+func TestSavedMemberIsForgottenByName(t *testing.T) {
 	r := newFixture(t, 3)
 	r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
 	r.step(Gossip{Records: []Record{parseMember(t, "4 a 2 forgotten")}})

@@ -453,7 +453,7 @@ func TestDepartedMemberIsDroppedAfterRetention(t *testing.T) {
 
 // A failed member disappears from the view after ForgetAfter. Its row is kept for reconnection for
 // another ForgetAfter.
-func TestFailedAreForgotten(t *testing.T) {
+func TestFailedMembersAreEventuallyForgotten(t *testing.T) {
 	r := newFixture(t, 7)
 	rec := recOf(50)
 	rec.State = Failed

@@ -68,7 +68,7 @@ func TestOnlyThisPeerIsShownAsSelf(t *testing.T) {
 
 // A large cluster's first table is summarized in one log line, but members that join later are
 // logged individually.
-func TestLaterJoinsAreLogged(t *testing.T) {
+func TestJoinsAfterInitialSyncAreLoggedIndividually(t *testing.T) {
 	r := newFixture(t, 2*maxDirectClusterSize)
 	rec := recOf(1000)
 	if logs := r.step(Gossip{From: rec.ID, Records: []Record{rec}}).Logs; len(logs) != 1 || logs[0].Text != "member joined" {

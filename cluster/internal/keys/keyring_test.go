@@ -333,7 +333,7 @@ func TestRefusedRotateRollsBackDespiteInterrupt(t *testing.T) {
 
 // Only a new primary key is handed off automatically. If a member misses a Remove, the report
 // therefore tells the operator to repeat the command.
-func TestMissedRemoveMustBeRepeated(t *testing.T) {
+func TestKeyRemovalMustBeRepeatedForMemberThatMissedIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "a", 1, 2)
 		p.start(t, "b", 9) // shares no key with the others

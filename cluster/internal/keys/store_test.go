@@ -135,7 +135,7 @@ func TestSaveIsRetriedAfterReadError(t *testing.T) {
 }
 
 // When an old key expires, a key file that the operator has replaced is not overwritten.
-func TestExpiryKeepsAReplacedFile(t *testing.T) {
+func TestKeyExpiryDoesNotOverwriteFileReplacedByOperator(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := &fakeDisk{}
 		r := newKeyringOnDisk(t, disk, fakeMembers{&fakeCluster{}, member("a")})

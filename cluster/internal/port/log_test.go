@@ -105,7 +105,7 @@ func TestMemberlistLogLinesAreTranslated(t *testing.T) {
 }
 
 // Every log message in memberlist's source has a rule, so an upgrade that adds messages fails here.
-func TestEveryLineOfMemberlistHasARule(t *testing.T) {
+func TestEveryMemberlistLogMessageHasATranslationRule(t *testing.T) {
 	if _, err := exec.LookPath("go"); err != nil {
 		testenv.Unavailable(t, "go", err.Error())
 	}

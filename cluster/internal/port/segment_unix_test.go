@@ -14,7 +14,7 @@ import (
 
 // Some tunnels silently drop large TCP segments. Both ends must use small segments, even if only
 // one of them sets the limit.
-func TestSegmentsFitIntoTunnels(t *testing.T) {
+func TestTCPSegmentSizeFitsTunnelMTU(t *testing.T) {
 	for _, host := range []string{"127.0.0.1", "::1"} {
 		l, err := port.Machine().Listen(netip.AddrPortFrom(netip.MustParseAddr(host), 0))
 		if err != nil {

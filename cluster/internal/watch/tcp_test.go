@@ -132,7 +132,7 @@ func TestLeaveIsReportedOnLoopback(t *testing.T) {
 }
 
 // Sending and receiving a heartbeat and its echo allocates nothing.
-func TestBeatAllocatesNothing(t *testing.T) {
+func TestHeartbeatDoesNotAllocate(t *testing.T) {
 	for _, datagrams := range []bool{false, true} {
 		ps := onLoopback(t, datagrams, 1, 2)
 		a := ps[0]

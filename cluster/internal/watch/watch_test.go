@@ -191,7 +191,7 @@ func (w *world) pair(edit ...func(*watch.Config)) (a, b *peer) {
 	return a, b
 }
 
-func TestBeatsAreHeardOnBothEnds(t *testing.T) {
+func TestHeartbeatsArriveAtBothEndsOfStream(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.pair()
 		beat(time.Minute, a, b)
@@ -237,7 +237,7 @@ func TestEchoWaitGrowsDuringOutageAndResets(t *testing.T) {
 	})
 }
 
-func TestCrashReportsBrokenThenRefused(t *testing.T) {
+func TestCrashIsReportedAsBrokenStreamThenRefusedDial(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.pair()
 		b.host.Crash()
@@ -316,7 +316,7 @@ func TestProbeLeavesNoStreamOpen(t *testing.T) {
 	})
 }
 
-func TestGoodbyeIsNotReportedAsBreak(t *testing.T) {
+func TestGracefulDisconnectIsNotReportedAsBrokenStream(t *testing.T) {
 	for _, tt := range []struct {
 		name       string
 		hang       func(a *peer)
@@ -341,7 +341,7 @@ func TestGoodbyeIsNotReportedAsBreak(t *testing.T) {
 	}
 }
 
-func TestLeaveIsHeardOnce(t *testing.T) {
+func TestLeaveIsReportedOnce(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.pair()
 		b.Dial(1, a.addr, false)
@@ -404,7 +404,7 @@ func TestNewerStreamReplacesOlder(t *testing.T) {
 	})
 }
 
-func TestUnknownPeerWaitsForItsAnnouncement(t *testing.T) {
+func TestInboundStreamIsAcceptedOnlyOnceDiallerIsKnown(t *testing.T) {
 	for _, tt := range []struct {
 		after            time.Duration
 		acceptor, stream string
@@ -604,7 +604,7 @@ func TestDisconnectCancelsPendingDials(t *testing.T) {
 
 // Cancelling a dial at any point in the handshake leaves no stream open, and neither side reports a
 // break.
-func TestCancelledHandshakeReportsNoBreak(t *testing.T) {
+func TestCancelledHandshakeIsNotReportedAsBrokenStream(t *testing.T) {
 	for at := range 8 {
 		inWorld(t, func(w *world) {
 			a := w.peer(1)
@@ -660,7 +660,7 @@ func (c *confirmHookConn) Write(b []byte) (int, error) {
 }
 
 // A dial that is cancelled just before its confirmation ends with a goodbye, not a break.
-func TestDialCancelledAtConfirmSendsGoodbye(t *testing.T) {
+func TestDialCancelledLateInHandshakeDisconnectsGracefully(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var a *peer
 		a = w.peer(1, wrapDials(func(c net.Conn) net.Conn {
@@ -676,7 +676,7 @@ func TestDialCancelledAtConfirmSendsGoodbye(t *testing.T) {
 }
 
 // Close promptly ends all streams, dials and handshakes, and leaks no goroutines.
-func TestCloseEndsEverything(t *testing.T) {
+func TestCloseEndsAllStreamsDialsAndHandshakes(t *testing.T) {
 	inWorld(t, func(w *world) {
 		var dials atomic.Int64
 		a, b := w.pair()

@@ -50,7 +50,7 @@ const (
 	longSeeds = 1500
 )
 
-func TestChecker(t *testing.T) {
+func TestSimulatedElectionsKeepInvariants(t *testing.T) {
 	slow.WithoutRace(t)
 	switch {
 	case *oneSeed >= 0:
@@ -62,7 +62,7 @@ func TestChecker(t *testing.T) {
 	}
 }
 
-func TestCheckerWithMoreSeeds(t *testing.T) {
+func TestSimulatedElectionsKeepInvariantsWithMoreSeeds(t *testing.T) {
 	slow.Simulation(t)
 	end := ciSeeds
 	if slow.LongEnabled() {
@@ -74,7 +74,7 @@ func TestCheckerWithMoreSeeds(t *testing.T) {
 // These seeds are outside the range that ciSeeds covers, and produce two rare situations. In the
 // first, a hung worker holds its shard long enough for the shard to count as stable. In the second,
 // a host loses its only working shard to another host while a different shard fails on every host.
-func TestCheckerWithRareSeeds(t *testing.T) {
+func TestSimulatedElectionsKeepInvariantsWithRareSeeds(t *testing.T) {
 	slow.Simulation(t)
 	for _, seed := range []int{642, 818, 897, 987, 1197, 1247, 1343} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { runSeeds(t, seed, seed+1) })
@@ -82,7 +82,7 @@ func TestCheckerWithRareSeeds(t *testing.T) {
 }
 
 // Disabling any one rule must make the checker find a violation.
-func TestEachRuleIsNeeded(t *testing.T) {
+func TestDisablingAnyRuleViolatesAnInvariant(t *testing.T) {
 	slow.Simulation(t)
 	for name, r := range map[string]rule{
 		"open shards": ruleUnownedShards, "only to waiters": ruleOnlyToWaiters, "yield to better": ruleYieldToBetter,
@@ -103,7 +103,7 @@ func TestEachRuleIsNeeded(t *testing.T) {
 
 // Without a roster, two leader candidates whose agents are gone each consider the other the better
 // one. Few random seeds produce this case.
-func TestDampingIsNeeded(t *testing.T) {
+func TestDisablingDampingViolatesAnInvariant(t *testing.T) {
 	for disabled, wantMiss := range map[rule]bool{0: false, ruleDamping: true} {
 		w := newWorld(scenario{hostCount: 2, announced: true, noPosts: true}, rand.New(rand.NewPCG(1, 0)), disabled)
 		w.run(settleTime)
