@@ -20,7 +20,7 @@ import (
 )
 
 // A registration belongs to the user who made it, even after a restart.
-func TestRegistrationsHaveOwners(t *testing.T) {
+func TestRegistrationBelongsToTheUserWhoMadeIt(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
 		testenv.Unavailable(t, "root", "other users cannot be played")

@@ -11,7 +11,7 @@ import (
 )
 
 // Every write is visible to a read that immediately follows it.
-func TestReadYourWrites(t *testing.T) {
+func TestEveryWriteIsVisibleToTheNextRead(t *testing.T) {
 	redis := testredis.StartAny(t)
 	a := start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + redis.Addr() })
 	b := start(t, func(c *agent.Config) { c.Name = "b" })

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/testcluster"
 )
 
-func TestHealthyInstanceReturnsAtOnce(t *testing.T) {
+func TestRegisterOrUndrainRechecksInstanceHealthImmediately(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		var up atomic.Bool
 		var probes atomic.Int32

@@ -302,7 +302,7 @@ func TestConsulWritesEnforceAccessAndOwnership(t *testing.T) {
 }
 
 // A client with the token can use maintenance mode to drain and undrain a configured instance.
-func TestConsulMaintenanceWithToken(t *testing.T) {
+func TestConsulMaintenanceWithTokenDrainsConfiguredInstance(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "token")
 	if err := os.WriteFile(file, []byte("secret"), 0o600); err != nil {

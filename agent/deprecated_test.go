@@ -26,7 +26,7 @@ func wantKind(t *testing.T, what string, err error, kind api.Kind) {
 	}
 }
 
-func TestDeprecatedSettings(t *testing.T) {
+func TestDeprecatedConfigAPIStillWorks(t *testing.T) {
 	if d := agent.DefaultConfig(); d.HTTP.Addr != agent.DefaultHTTPAddr || d.Mode != agent.ModeAgent || agent.ModeDev != agent.Mode("dev") {
 		t.Errorf("default address and mode = %s, %s; want DefaultHTTPAddr and ModeAgent", d.HTTP.Addr, d.Mode)
 	}

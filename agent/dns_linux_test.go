@@ -181,7 +181,7 @@ func countFirstAddresses(n int) int {
 	return len(seen)
 }
 
-func TestDNSThroughGlibc(t *testing.T) {
+func TestDNSNamesResolveThroughGlibc(t *testing.T) {
 	if !runInNamespaces(t, "dnsmasq") {
 		return
 	}
@@ -198,7 +198,7 @@ func TestDNSThroughGlibc(t *testing.T) {
 	}
 }
 
-func TestDNSThroughDnsmasq(t *testing.T) {
+func TestDNSNamesResolveThroughDnsmasq(t *testing.T) {
 	if !runInNamespaces(t, "dnsmasq") {
 		return
 	}
@@ -217,7 +217,7 @@ func TestDNSThroughDnsmasq(t *testing.T) {
 	}
 }
 
-func TestDNSThroughUnbound(t *testing.T) {
+func TestDNSNamesResolveThroughUnbound(t *testing.T) {
 	if !runInNamespaces(t, "dnsmasq", "unbound") {
 		return
 	}

@@ -143,7 +143,7 @@ func TestInvalidDNSSettingsAreRejected(t *testing.T) {
 
 // A new member does not take over the DNS name of an existing member whose name differs only in
 // case.
-func TestDNSOfNamesThatDifferInCaseOnly(t *testing.T) {
+func TestDNSPrefersOlderMemberIfNamesDifferOnlyInCase(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
 		t.Skip("needs several loopback addresses")
@@ -174,7 +174,7 @@ func queryAddresses(t *testing.T, a *agent.Agent, service string, qtype uint16) 
 
 // Addresses rotate even when a resolver queries both A and AAAA. DNS queries do not advance the
 // rotation of `peer next`.
-func TestDNSRotation(t *testing.T) {
+func TestDNSRotatesAddressesWithoutAffectingNextRoundRobin(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.DNS.Addr = "127.0.0.1:0"

@@ -26,7 +26,7 @@ func TestDoctorFindsTakenDNSPort(t *testing.T) {
 	}
 }
 
-func TestDoctorExpandsBind(t *testing.T) {
+func TestDoctorExpandsBindTemplateBeforeCheckingPort(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

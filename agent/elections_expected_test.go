@@ -36,7 +36,7 @@ func requireKind(w *testcluster.World, err error, want api.Kind) {
 	}
 }
 
-func TestShardsAreExpectedUntilForgotten(t *testing.T) {
+func TestStoppedShardGroupIsReportedUntilHistoryIsForgotten(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		r := w.StartRedis()
 		n := w.Start(testcluster.Spec{Name: "p0", Redis: true})
@@ -130,7 +130,7 @@ func TestOverdueCheckConsidersOlderRuns(t *testing.T) {
 	})
 }
 
-func TestNameLimitWarnsOnlyForRecurringNames(t *testing.T) {
+func TestHistoryNameLimitWarnsOnlyIfJobsRunRepeatedly(t *testing.T) {
 	slow.Simulation(t)
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		r := w.StartRedis()

@@ -105,7 +105,7 @@ func TestCandidatesSeeOneAnother(t *testing.T) {
 	})
 }
 
-func TestOnlyTheHigherFenceLeads(t *testing.T) {
+func TestOnlyCandidateWithHigherFencingTokenIsLeader(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 10*time.Second)

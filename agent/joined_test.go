@@ -112,7 +112,7 @@ func TestAllInterfacesFailReadsBeforeJoin(t *testing.T) {
 
 // A service without an instance in rotation makes the verdict fail, unless an operator
 // has drained it.
-func TestServiceOutOfRotationFailsTheVerdict(t *testing.T) {
+func TestStatusIsUnhealthyIfServiceHasNoInstanceInRotation(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {

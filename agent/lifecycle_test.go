@@ -107,7 +107,7 @@ func (w *killFixture) waiters(t *testing.T, name string) int {
 
 // A killed agent neither releases its locks nor leaves its queues. Redis sees only broken
 // connections.
-func TestKillAbandonsLocks(t *testing.T) {
+func TestKilledAgentLeavesLocksHeldUntilTheyExpire(t *testing.T) {
 	t.Parallel()
 	w := newKillFixture(t)
 	w.agent.Kill()

@@ -13,7 +13,7 @@ import (
 
 // A client can record runs only under its own lease. Every agent shows them, even one with
 // recording disabled.
-func TestRunsNeedOwnLeaseAndShowOnAllAgents(t *testing.T) {
+func TestRecordRunRequiresOwnLeaseAndIsVisibleOnAllAgents(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
 	url := "redis://" + testredis.StartAny(t).Addr()

@@ -23,7 +23,7 @@ const expiredSeries = `peer_lock_lost_total{reason="expired"}`
 
 // Redis goes down while two jobs hold locks. One job finishes in time and raises no alert. The
 // other has to stop, which produces an event and a log line, and fires the example alert.
-func TestOutageRaisesLockLost(t *testing.T) {
+func TestRedisOutageEmitsLockLostEvent(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	redis := testredis.StartAny(t)

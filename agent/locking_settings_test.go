@@ -11,7 +11,7 @@ import (
 
 // The settings for hosted Redis are passed to the lock client. Invalid settings are rejected with a
 // suggested fix.
-func TestHostedRedisSettings(t *testing.T) {
+func TestHostedRedisSettingsAreValidatedAndPassedToLockClient(t *testing.T) {
 	password := filepath.Join(t.TempDir(), "password")
 	writeFile(t, password, "secret\n")
 	file := writeConfigFiles(t, map[string]string{

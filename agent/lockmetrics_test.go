@@ -221,7 +221,7 @@ func TestPageShowsLocksOfOtherHosts(t *testing.T) {
 	})
 }
 
-func TestAtLeastKeepsLockAfterRelease(t *testing.T) {
+func TestAtLeastOptionKeepsLockHeldAfterRelease(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := client(t, start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() }))

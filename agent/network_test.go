@@ -43,7 +43,7 @@ func (n lateNetwork) LookupNetIP(_ context.Context, _, name string) ([]netip.Add
 	return []netip.Addr{netip.MustParseAddr("10.0.0.5")}, nil
 }
 
-func TestWaitForNetwork(t *testing.T) {
+func TestWaitForNetworkBlocksUntilConfiguredAddressesExist(t *testing.T) {
 	const up, patience = 90 * time.Second, 150 * time.Second
 	for _, tt := range []struct {
 		missing string // the text expected in the log

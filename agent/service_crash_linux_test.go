@@ -40,7 +40,7 @@ func awaitCause(t *testing.T, a *agent.Agent, want string) {
 
 // A server stops listening between two probes. A service gets a warning only if it has another
 // instance and its check does not set fall. The warning clears when the server listens again.
-func TestClosedPortIsAWarning(t *testing.T) {
+func TestClosedPortSetsInstanceHealthToWarning(t *testing.T) {
 	t.Parallel()
 	server, err := net.Listen("tcp", "127.0.0.88:0") // no other test can take a port at this address
 	if err != nil {
@@ -86,7 +86,7 @@ func TestClosedPortIsAWarning(t *testing.T) {
 	awaitText(t, b.ConsulAddr(), "/v1/health/service/web?passing", `"Node":"a"`)
 }
 
-func TestEndedProcessIsExplained(t *testing.T) {
+func TestCheckOutputSaysThatAnnouncingProcessHasEnded(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) { c.Consul.Addr = "127.0.0.1:0" })
 	hold, err := http.Post("http://"+a.HTTPAddr()+"/v1/services/web/hold", "application/json", strings.NewReader(`{"port":8000}`))

@@ -95,7 +95,7 @@ func withTwoHosts(t *testing.T, scenario func(w *testcluster.World, host *testcl
 	})
 }
 
-func TestHeldInstanceCrashesAndExpires(t *testing.T) {
+func TestAnnouncedInstanceBecomesCriticalOnDisconnectThenExpires(t *testing.T) {
 	for body, expiry := range map[string]time.Duration{
 		`{"port":8000}`: 10 * time.Minute,
 		`{"port":8000,"expire_after_ms":5000,"check":{"ttl_ms":3600000}}`: 5 * time.Second,
@@ -118,7 +118,7 @@ func TestHeldInstanceCrashesAndExpires(t *testing.T) {
 	}
 }
 
-func TestHeldInstanceSurvivesReplacedWorkers(t *testing.T) {
+func TestAnnouncedInstanceSurvivesWorkerReplacement(t *testing.T) {
 	withTwoHosts(t, func(w *testcluster.World, host *testcluster.Node, remote func() string) {
 		c := host.Client()
 		index := func() string {
@@ -162,7 +162,7 @@ func TestHeldInstanceSurvivesReplacedWorkers(t *testing.T) {
 	})
 }
 
-func TestHeldInstanceReturnsAfterAgentRestart(t *testing.T) {
+func TestAnnouncedInstanceIsReregisteredAfterAgentRestart(t *testing.T) {
 	for _, killed := range []bool{false, true} {
 		for _, check := range []*api.ServiceCheck{nil, {TTLMS: 60_000}, {TCP: "127.0.0.1:8000"}} {
 			testcluster.Virtual(t, func(w *testcluster.World) {
@@ -200,7 +200,7 @@ func TestHeldInstanceReturnsAfterAgentRestart(t *testing.T) {
 	}
 }
 
-func TestHeldInstanceStaysDrained(t *testing.T) {
+func TestAnnouncedInstanceStaysDrainedAcrossRestarts(t *testing.T) {
 	for _, target := range []string{"web", "web-8000"} {
 		withTwoHosts(t, func(w *testcluster.World, host *testcluster.Node, remote func() string) {
 			a := announceWeb(w.TB, host.Client(), api.Registration{Port: 8000})
@@ -220,7 +220,7 @@ func TestHeldInstanceStaysDrained(t *testing.T) {
 	}
 }
 
-func TestHeldInstanceWithFailingCheckDoesNotExpire(t *testing.T) {
+func TestAnnouncedInstanceWithFailingCheckDoesNotExpire(t *testing.T) {
 	withTwoHosts(t, func(w *testcluster.World, host *testcluster.Node, remote func() string) {
 		a := announceWeb(w.TB, host.Client(), api.Registration{Port: 8000, ExpireAfterMS: 1000, Check: &api.ServiceCheck{TTLMS: 5000}})
 		w.Sleep(time.Minute)
@@ -232,7 +232,7 @@ func TestHeldInstanceWithFailingCheckDoesNotExpire(t *testing.T) {
 	})
 }
 
-func TestHeldInstanceCrashLoopIsThrottled(t *testing.T) {
+func TestCrashLoopOfAnnouncedInstanceIsThrottled(t *testing.T) {
 	for name, runOnce := range map[string]func(*testcluster.World, *testcluster.Node){
 		"killed": func(w *testcluster.World, n *testcluster.Node) { holdWebOn(w, n, `{"port":8000}`).conn.Close() },
 		"closed, with a check": func(w *testcluster.World, n *testcluster.Node) {
@@ -266,7 +266,7 @@ func TestHeldInstanceCrashLoopIsThrottled(t *testing.T) {
 	}
 }
 
-func TestHeldInstanceInDNSAndConsul(t *testing.T) {
+func TestAnnouncedInstanceIsListedInDNSAndConsul(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.Consul.Addr = "127.0.0.1:0"
@@ -305,7 +305,7 @@ func TestHeldInstanceInDNSAndConsul(t *testing.T) {
 	expect("web-8000 passing", 1)
 }
 
-func TestHeldInstanceDuplicatesRegistration(t *testing.T) {
+func TestAnnouncingAnAlreadyRegisteredAddressWarns(t *testing.T) {
 	withTwoHosts(t, func(w *testcluster.World, host *testcluster.Node, _ func() string) {
 		c := host.Client()
 		request := func(method string, body []byte) {
@@ -332,7 +332,7 @@ func TestHeldInstanceDuplicatesRegistration(t *testing.T) {
 	})
 }
 
-func TestHeldInstanceKnowsItsIDAfterAgentRestart(t *testing.T) {
+func TestAnnouncementReportsCurrentInstanceIDAfterAgentRestart(t *testing.T) {
 	withTwoHosts(t, func(w *testcluster.World, host *testcluster.Node, _ func() string) {
 		first := announceWeb(w.TB, host.Client(), api.Registration{Port: 8000, Addr: "192.0.2.1"})
 		second := announceWeb(w.TB, host.Client(), api.Registration{Port: 8000, Addr: "192.0.2.2"})

@@ -315,7 +315,7 @@ func TestDrainSurvivesWhenStoredTagsAreDropped(t *testing.T) {
 }
 
 // A service stays drained when its registration is replaced or removed.
-func TestDrainOutlivesARegistration(t *testing.T) {
+func TestServiceStaysDrainedWhenReregistered(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, nil)

@@ -99,7 +99,7 @@ func TestTwoInstancesOnOneHostAreListedSeparately(t *testing.T) {
 }
 
 // A service name can be used in place of an instance ID only if the service has a single instance.
-func TestServiceNameIdentifiesOnlyASoleInstance(t *testing.T) {
+func TestServiceNameWorksAsInstanceIDOnlyWithASingleInstance(t *testing.T) {
 	t.Parallel()
 	c := client(t, start(t, nil))
 	ctx := t.Context()
@@ -278,7 +278,7 @@ func TestLocalServiceIsNotAnnounced(t *testing.T) {
 
 // A host whose announcement is full can still announce that a service is unhealthy or
 // drained.
-func TestFullAnnouncementStillFitsHealthAndDrain(t *testing.T) {
+func TestHealthAndDrainUpdatesFitInAFullGossipRecord(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	a := start(t, nil)

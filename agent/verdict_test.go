@@ -43,7 +43,7 @@ func remembered(names ...string) (out []cluster.Remembered) {
 	return out
 }
 
-func TestVerdict(t *testing.T) {
+func TestStatusVerdictSummarizesClusterHealth(t *testing.T) {
 	a := asSelf(memberInState("a", cluster.Alive, ""))
 	b := memberInState("b", cluster.Alive, "")
 	for _, tt := range []struct {
@@ -131,7 +131,7 @@ type mismatchError struct{ error }
 
 func (mismatchError) IsMisfit() {}
 
-func TestCheckJoined(t *testing.T) {
+func TestCheckJoinedExplainsWhetherAgentHasJoined(t *testing.T) {
 	itself := briefError{"it leads back to this peer itself", errors.New("the whole text")}
 	refused := briefError{"connection refused", errors.New("join 10.0.0.2:7946: connection refused: no agent listens there")}
 	unknown := fmt.Errorf(`resolve seed "host-c": %w`, &net.DNSError{Err: "no such host", Name: "host-c", Server: "10.0.0.53:53"})

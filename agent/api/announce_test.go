@@ -36,7 +36,7 @@ func TestAnnounceReportsThatAgentIsTooOld(t *testing.T) {
 
 // The context is cancelled while the request is in flight. If the agent still confirms the
 // instance, Announce releases it. If the agent hangs, Announce gives up after a short wait.
-func TestCanceledAnnounceReleasesALateConfirmation(t *testing.T) {
+func TestAnnounceReleasesAnInstanceConfirmedAfterCancellation(t *testing.T) {
 	for delay, wantReleases := range map[time.Duration]int{10 * time.Millisecond: 1, time.Hour: 0} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancel(t.Context())

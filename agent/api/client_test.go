@@ -428,7 +428,7 @@ func TestHoldYieldsNoStaleEventAfterGivingUp(t *testing.T) {
 	}
 }
 
-func TestClientCertificateHint(t *testing.T) {
+func TestMissingClientCertificateErrorSuggestsCertFile(t *testing.T) {
 	s := httptest.NewUnstartedServer(http.NotFoundHandler())
 	s.Config.ErrorLog = log.New(io.Discard, "", 0)
 	// In TLS 1.2 the alert comes during the handshake, so it does not race with a reset.
@@ -447,7 +447,7 @@ func TestClientCertificateHint(t *testing.T) {
 	}
 }
 
-func TestIgnoredTLSIsLogged(t *testing.T) {
+func TestClientWarnsThatTLSConfigIsIgnoredWithoutHTTPS(t *testing.T) {
 	for addr, want := range map[string]string{"": "", "/peer.sock": "", "https://127.0.0.1:1": "", "127.0.0.1:1": "without https://"} {
 		got := testenv.DefaultLog(func() { _, _ = api.NewClient(addr, api.WithTLS(&tls.Config{})) })
 		if !strings.Contains(got, want) || (got == "") != (want == "") {

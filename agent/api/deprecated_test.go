@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestDeprecatedRawKey(t *testing.T) {
+func TestDeprecatedRawKeyStillDecodesBase64(t *testing.T) {
 	for key, want := range map[string][]byte{"": nil, "AQID": {1, 2, 3}} {
 		if got, err := (api.KeyringRequest{Key: key}).RawKey(); err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("RawKey of %q: got %#v, %v, want %#v", key, got, err, want)

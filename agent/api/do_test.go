@@ -143,7 +143,7 @@ func TestDoKeepsRenewingAfterCancelUntilJobReturns(t *testing.T) {
 	})
 }
 
-func TestDoReportsALoss(t *testing.T) {
+func TestDoCancelsJobAndReturnsErrorWhenLockIsLost(t *testing.T) {
 	for _, tc := range []struct {
 		reason string
 		fault  func(*leaseServer)
@@ -170,7 +170,7 @@ func TestDoReportsALoss(t *testing.T) {
 	}
 }
 
-func TestDoReportsALossThatOnlyTheReleaseFinds(t *testing.T) {
+func TestDoReportsALockLossDiscoveredOnRelease(t *testing.T) {
 	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
 		err := c.Do(t.Context(), "demo", api.LockOptions{}, func(context.Context, uint64) error {
 			s.lost.Store(true)
@@ -182,7 +182,7 @@ func TestDoReportsALossThatOnlyTheReleaseFinds(t *testing.T) {
 	})
 }
 
-func TestDoReleasesAfterAPanicDuringARestart(t *testing.T) {
+func TestDoReleasesLockIfJobPanicsDuringAgentRestart(t *testing.T) {
 	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
 		defer func() {
 			got := recover()
@@ -220,7 +220,7 @@ func TestDoWaitsForAgentRestartButNotForOutage(t *testing.T) {
 	})
 }
 
-func TestDoRunsNoJobAfterALateGrant(t *testing.T) {
+func TestDoSkipsJobIfLockIsGrantedTooLate(t *testing.T) {
 	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
 		s.onGrant = func() { time.Sleep(2 * time.Second) }
 		err := c.Do(t.Context(), "demo", api.LockOptions{Wait: -1, AtLeast: time.Second}, mustNotRun)
@@ -248,7 +248,7 @@ func TestDoReleasesALockGrantedDuringCancellation(t *testing.T) {
 }
 
 // Cancelling Do half-closes its connection, so that connection must not be shared with other calls.
-func TestCancelledDoFailsNoOtherCall(t *testing.T) {
+func TestDoUsesOwnConnectionSoCancellationCannotBreakOtherCalls(t *testing.T) {
 	s := &leaseServer{releases: make(chan api.LeaseRequest, 1)}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -278,7 +278,7 @@ func TestCancelledDoFailsNoOtherCall(t *testing.T) {
 	}
 }
 
-func TestDoReturnsTheErrorUnchanged(t *testing.T) {
+func TestDoReturnsJobErrorUnwrapped(t *testing.T) {
 	withLeaseServer(t, func(t *testing.T, _ *leaseServer, c *api.Client) {
 		err := c.Do(t.Context(), "demo", api.LockOptions{}, func(context.Context, uint64) error { return io.EOF })
 		if err != io.EOF {

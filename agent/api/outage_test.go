@@ -74,7 +74,7 @@ func TestFirstCallWaitsForARestartingAgent(t *testing.T) {
 
 // A call fails, and the client is then idle for a minute. Its next call waits for the agent only if
 // the agent has been running in the meantime.
-func TestRestartAfterAnEarlierOutage(t *testing.T) {
+func TestCallAfterOutageWaitsOnlyIfAgentHasRunSince(t *testing.T) {
 	for agentRan, want := range map[bool]error{true: nil, false: syscall.ECONNREFUSED} {
 		socket := filepath.Join(testenv.ShortDir(t), "peer.sock")
 		withLeaseServerAt(t, socket, func(t *testing.T, s *leaseServer, c *api.Client) {

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestUnreachableFixDependsOnTheHost(t *testing.T) {
+func TestUnreachableErrorAdviceDiffersForLocalAndRemoteAgents(t *testing.T) {
 	for _, tt := range []struct {
 		addr string
 		err  error

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-func TestRetryBudget(t *testing.T) {
+func TestRetryBudgetLimitsRetriesAndRefills(t *testing.T) {
 	slow.Simulation(t)
 	const requests = 3000
 	// run sends 100 requests per second. It returns the mean number of attempts that reached a peer

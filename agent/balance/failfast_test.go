@@ -23,7 +23,7 @@ func (f roundTripper) RoundTrip(r *http.Request) (*http.Response, error) { retur
 // One of three instances starts failing instantly, while the others take 10 ms on average. The fast
 // responses must not attract extra traffic. If they all count as failures, the instance gets almost
 // no traffic.
-func TestFastFailureAttractsNoRequests(t *testing.T) {
+func TestFastFailingInstanceDoesNotAttractExtraRequests(t *testing.T) {
 	slow.Simulation(t)
 	for _, fault := range []struct {
 		name   string

@@ -134,7 +134,7 @@ func TestRequestTriesEachPeerAtMostOnce(t *testing.T) {
 }
 
 // An error status moves a key to another peer only if the status is in RetryStatus.
-func TestOnlyRetryStatusMovesKeyToAnotherPeer(t *testing.T) {
+func TestKeyMovesToAnotherPeerOnlyAfterRetryableStatus(t *testing.T) {
 	for name, c := range map[string]struct {
 		set   []int
 		code  int
@@ -167,7 +167,7 @@ func TestOnlyRetryStatusMovesKeyToAnotherPeer(t *testing.T) {
 	}
 }
 
-func TestRetryStatus(t *testing.T) {
+func TestRetryStatusOptionSelectsWhichResponsesAreRetried(t *testing.T) {
 	for name, c := range map[string]struct {
 		set    []int
 		code   int

@@ -288,7 +288,7 @@ func TestStartRejectsInvalidConfig(t *testing.T) {
 	}
 }
 
-func TestIgnoredAgentIsLogged(t *testing.T) {
+func TestStartWarnsThatAgentOptionIsIgnoredIfClientIsSet(t *testing.T) {
 	missing := "127.0.0.1:" + testenv.FreePort()
 	client, err := api.NewClient(missing)
 	if err != nil {
@@ -340,7 +340,7 @@ func TestCloseInterruptsReadAndUnblocksWaiters(t *testing.T) {
 
 // Goroutines pick while the view changes. Every pick succeeds, and no goroutine sees a partly
 // updated view.
-func TestPicksSeeNoPartialViews(t *testing.T) {
+func TestConcurrentReadersNeverSeeAPartlyUpdatedPeerList(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "x0", "y0")
 		w := a.watch(nil)

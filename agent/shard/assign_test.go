@@ -55,7 +55,7 @@ func TestAssign(t *testing.T) {
 	}
 }
 
-func TestAssignThousandShards(t *testing.T) {
+func TestAssignBalancesAThousandShardsWithFewestMoves(t *testing.T) {
 	slow.Simulation(t)
 	for seed := range uint64(4) {
 		checkAssign(t, seed, 1000, 30)

@@ -317,7 +317,7 @@ func TestTargetsResolveOrExplainTheError(t *testing.T) {
 }
 
 // An instance with a warning is used only if no other instance is available.
-func TestWarningIsLastResort(t *testing.T) {
+func TestInstanceWithHealthWarningIsUsedOnlyAsLastResort(t *testing.T) {
 	a := newHost(t, "a", true)
 	b := newHost(t, "b", true, a)
 	conn := dial(t, b, "peer:///web")

@@ -266,7 +266,7 @@ func BenchmarkChange(b *testing.B) {
 
 // An excluded member's picks are spread evenly over the others, and Explain reports matching
 // shares.
-func TestExcludedMembersPicksAreSpreadEvenly(t *testing.T) {
+func TestSelectionStaysEvenWhenMembersAreExcluded(t *testing.T) {
 	w := newFakeCluster()
 	for i := range 4 {
 		w.set(cluster.Member{Name: fmt.Sprint("n", i), Instance: cluster.Instance(1 + i), State: cluster.Alive})

@@ -28,7 +28,7 @@ func newDampedCluster() *fakeCluster {
 	return w
 }
 
-func TestDampedIsLastResort(t *testing.T) {
+func TestFlapDampedHostIsSelectedOnlyAsLastResort(t *testing.T) {
 	c := newDampedCluster().catalog()
 	for _, tt := range []struct {
 		q    api.NextQuery
@@ -61,7 +61,7 @@ func TestDampedIsLastResort(t *testing.T) {
 
 // When the last live instance fails, the incremental update also marks the damped instance as
 // eligible.
-func TestDampedBecomesEligibleWhenLastLiveFails(t *testing.T) {
+func TestFlapDampedInstanceBecomesEligibleWhenLastHealthyInstanceFails(t *testing.T) {
 	w := newDampedCluster()
 	c := w.catalog()
 	before := reread(t, c, "web", api.ServiceGroup{})

@@ -122,7 +122,7 @@ func TestGrace(t *testing.T) {
 }
 
 // A damped host is known to be up, so it is preferred to one whose agent has stopped.
-func TestDampedHostIsPreferredToRestartingOne(t *testing.T) {
+func TestFlapDampedHostIsPreferredToRestartingHost(t *testing.T) {
 	w := newDampedCluster()
 	c := w.catalog()
 	c.Observe(w.view)

@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-func TestReplacementsAreInRotation(t *testing.T) {
+func TestReplacementsListsOnlyHealthyInstancesWithMatchingTags(t *testing.T) {
 	web := cluster.Service{Name: "web", Port: 80, Health: "passing", Tags: []string{"primary"}}
 	for name, tt := range map[string]struct {
 		change func(*cluster.Member)
@@ -48,7 +48,7 @@ func TestReplacementsAreInRotation(t *testing.T) {
 }
 
 // Two agents stop, and one of their instances had a closed port. The other instance is preferred.
-func TestWarningIsKeptDuringGracePeriod(t *testing.T) {
+func TestPassingInstanceIsPreferredToWarningAfterBothAgentsStop(t *testing.T) {
 	w := newFakeCluster()
 	c := w.catalog()
 	for _, state := range []cluster.State{cluster.Alive, cluster.Left} {

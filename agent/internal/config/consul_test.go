@@ -59,7 +59,7 @@ func TestConsulDefinitionsMatchPeerEquivalents(t *testing.T) {
 }
 
 // Each file has one error, and no follow-on errors are reported.
-func TestConsulDefinitionsThatAreRefused(t *testing.T) {
+func TestInvalidOrUnsupportedConsulDefinitionsAreRejected(t *testing.T) {
 	for text, want := range map[string]string{
 		"service: {name: a, port: 1, check: {args: [x], interval: 1s}}":  "services[0]: args is not supported: the agent runs no commands",
 		"services: [{name: a, port: 1, checks: [{script: x}]}]":          "script is not supported",
@@ -84,7 +84,7 @@ func TestConsulDefinitionsThatAreRefused(t *testing.T) {
 
 // A single Consul key switches all of a service's checks to Consul's defaults, which produces a
 // warning.
-func TestWarningAboutConsulDefaults(t *testing.T) {
+func TestConsulKeyInServiceWarnsThatCheckDefaultsChange(t *testing.T) {
 	const tcp = "tcp: 'h:1', interval: 10s"
 	service := func(keys string) string { return "services: [{name: a, port: 1, " + keys + "}]" }
 	for text, want := range map[string]string{
@@ -112,7 +112,7 @@ func TestWarningAboutConsulDefaults(t *testing.T) {
 }
 
 // Consul's defaults may be intended, so the doctor reports them as a note rather than a finding.
-func TestDoctorOnlyNotesConsulDefaults(t *testing.T) {
+func TestDoctorReportsConsulDefaultsAsNoteNotFinding(t *testing.T) {
 	input{yaml: "bind: 127.0.0.1:0\nhttp: {addr: none}\nservices: [{name: a, port: 1, address: h, tags: ['${TAG}'], check: {tcp: 'h:1', interval: 10s}}]"}.load(t) // writes the file
 	d := agent.Diagnose(t.Context(), agent.Sources{File: "etc/peer.yaml"})
 	findings := fmt.Sprint(d.Findings)

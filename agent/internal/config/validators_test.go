@@ -19,7 +19,7 @@ func TestAllowedHostsAreChecked(t *testing.T) {
 
 // Groups may be given by numeric ID, because a binary without cgo cannot look up LDAP groups by
 // name.
-func TestGroupsMayBeIDs(t *testing.T) {
+func TestGroupSettingsAcceptNumericIDs(t *testing.T) {
 	check := func(group string) error {
 		return agent.Config{Name: "a", Access: agent.AccessConfig{OperatorGroup: group}}.Validate()
 	}

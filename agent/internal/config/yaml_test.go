@@ -57,7 +57,7 @@ func lines(n int, format string) string {
 	return b.String()
 }
 
-func TestRefusedYAML(t *testing.T) {
+func TestInvalidOrExcessiveYAMLIsRejected(t *testing.T) {
 	const deep, large = "deeper than the limit of 32 levels", "larger than the limit of 1 MiB"
 	for _, c := range []struct{ yaml, want string }{
 		{"name: *n\ncluster: &n a", `1:7: the alias "*n" has no anchor`},

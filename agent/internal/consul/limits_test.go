@@ -87,7 +87,7 @@ func TestSlowResponseDoesNotBlockOtherReads(t *testing.T) {
 }
 
 // A response is built only once, even if the cluster changes while it is being built.
-func TestResponseIsBuiltOnce(t *testing.T) {
+func TestResponseIsNotRebuiltIfClusterChangesMidRequest(t *testing.T) {
 	f := newFakeSource()
 	reads := 0
 	h := handlerOf(hookedSource{f, func() {

@@ -67,7 +67,7 @@ func TestChecksHaveConsulsDefaults(t *testing.T) {
 	}
 }
 
-func TestExcessiveCheckIsShortenedInAPIOnly(t *testing.T) {
+func TestLongCheckDurationsAreClampedInAPIButNotInFiles(t *testing.T) {
 	h := newTestHost(t)
 	for range 2 {
 		h.put("service/register", `{"Name":"web","Port":80,"Check":{"TCP":":80","Interval":"15s","Timeout":"90s"}}`)
@@ -153,7 +153,7 @@ func TestUnusualNotesAndLongReasonsAreAccepted(t *testing.T) {
 	}
 }
 
-func TestWriteFromAnotherHost(t *testing.T) {
+func TestRemoteWriteRequiresOperatorOrInsecureMode(t *testing.T) {
 	for _, tt := range []struct {
 		from     string
 		level    access.Level

@@ -418,7 +418,7 @@ func TestRecordLimitRotatesWithoutTruncating(t *testing.T) {
 	}
 }
 
-func TestTruncationKeepsTheAlias(t *testing.T) {
+func TestTruncatedResponseKeepsCNAMERecord(t *testing.T) {
 	m := roundTrip(t, dns.Unserved(new(fakeSource)), new(mdns.Msg).SetQuestion("crowd.service.peer.", mdns.TypeA), true)
 	if !m.Truncated || !strings.HasPrefix(formatMsg(m), "NOERROR CNAME large.service.peer. 10.1.") {
 		t.Errorf("got %s, truncated: %v; want a truncated response that starts with the CNAME", formatMsg(m), m.Truncated)
@@ -511,7 +511,7 @@ func (l smallBufferListener) Accept() (net.Conn, error) {
 }
 
 // The server can shut down even if a client never reads its responses.
-func TestCloseWithAClientThatDoesNotRead(t *testing.T) {
+func TestCloseReturnsEvenIfClientStopsReading(t *testing.T) {
 	slow.Test(t)
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

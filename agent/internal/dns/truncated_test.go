@@ -12,7 +12,7 @@ import (
 
 // A truncated response is cached until the source changes. source.turn counts how often it is
 // built.
-func TestTruncatedAnswersAreBuiltOnce(t *testing.T) {
+func TestTruncatedResponsesAreCached(t *testing.T) {
 	for _, qtype := range []uint16{mdns.TypeA, mdns.TypeSRV} {
 		synctest.Test(t, func(t *testing.T) {
 			source := new(fakeSource)
@@ -38,7 +38,7 @@ func TestTruncatedAnswersAreBuiltOnce(t *testing.T) {
 }
 
 // With a record limit, addresses rotate even in a truncated response.
-func TestLimitedAnswersAreNotReused(t *testing.T) {
+func TestTruncatedResponsesStillRotateWithRecordLimit(t *testing.T) {
 	s := dns.Unserved(new(fakeSource))
 	s.Configure("", 40)
 	query := new(mdns.Msg).SetQuestion("large.service.peer.", mdns.TypeA)

@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-func TestDescribeKeys(t *testing.T) {
+func TestDescribeKeysSummarizesRedisKeysAndSuggestsAFix(t *testing.T) {
 	for _, tt := range []struct {
 		count     lockclient.KeyCount
 		keys, fix string

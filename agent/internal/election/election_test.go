@@ -35,7 +35,7 @@ func memberWithClaims(t *testing.T, name string, state cluster.State, fences ...
 	return cluster.Member{Name: name, Instance: cluster.Instance(name[0]), State: state, Candidates: a.Candidates, Services: a.Instances, Index: 1}
 }
 
-func TestResolver(t *testing.T) {
+func TestResolverAssignsEachShardToOneClaimingMember(t *testing.T) {
 	const alive, failed = cluster.Alive, cluster.Failed
 	v := &cluster.View{}
 	r := election.NewResolver(func() *cluster.View { return v })
@@ -121,7 +121,7 @@ func TestDocumentedShardLimitsFitGossipRecord(t *testing.T) {
 	}
 }
 
-func TestTagsOfAllShardsMustFit(t *testing.T) {
+func TestNewEntryFailsIfTagsOfAllShardsExceedSizeLimit(t *testing.T) {
 	for shards, fits := range map[int]bool{8: true, 1024: false} {
 		service := &api.ElectedService{Name: "jobs", Port: 9000, Tags: []string{strings.Repeat("t", 4000)}}
 		if _, err := election.NewEntry("jobs", api.Candidacy{ID: "a", Shards: shards, Service: service}); (err == nil) != fits {

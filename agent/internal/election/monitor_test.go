@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/internal/stall"
 )
 
-func TestLacksRedis(t *testing.T) {
+func TestLacksRedisIsTrueOnlyForLiveCandidateWithoutRedis(t *testing.T) {
 	for name, tt := range map[string]struct {
 		host api.ShardHost
 		want bool

@@ -65,7 +65,7 @@ func TestMatchingFenceAloneDoesNotVerifyClaim(t *testing.T) {
 	}
 }
 
-func TestClaimEndsWithItsLock(t *testing.T) {
+func TestLeadershipClaimIsWithdrawnOnceLockIsFree(t *testing.T) {
 	locks := map[string]api.Lock{"db": heldBy("self", 42, api.ViaRedis)}
 	v := verifierOf(locks)
 	claims := []cluster.Claim{{Fence: 7}}

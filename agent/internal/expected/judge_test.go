@@ -99,7 +99,7 @@ func TestPeriodicJobProblemsAreClassified(t *testing.T) {
 	}
 }
 
-func TestElectionsWithoutCandidates(t *testing.T) {
+func TestElectionWithoutCandidatesIsReportedUnlessFinishedOrInterrupted(t *testing.T) {
 	holder := api.Lock{Holder: &api.LockHolder{Node: "a"}}
 	crashed := []runs{{exited("a", hour, 30*second, 1)}}
 	for name, tt := range map[string]struct {
@@ -181,7 +181,7 @@ func TestWarningsAreBounded(t *testing.T) {
 	}
 }
 
-func TestStopCauseOutranksTheReason(t *testing.T) {
+func TestRunIsClassifiedByStopCauseBeforeReasonText(t *testing.T) {
 	for _, tt := range []struct {
 		run                  lockclient.Run
 		cause                lockclient.StopCause

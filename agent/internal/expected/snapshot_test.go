@@ -20,7 +20,7 @@ func TestWarningsQuoteNames(t *testing.T) {
 	}
 }
 
-func TestOverdueAdviceNamesTheHolderBeforeUnlock(t *testing.T) {
+func TestOverdueJobAdviceNamesLockHolderBeforeSuggestingUnlock(t *testing.T) {
 	s := Snapshot{overdueHolders: map[string]lockclient.Holder{"backup": {Node: "b", PID: 1, HostPID: 4090, Command: "`dump`"}}}
 	fix := s.Warnings(api.StatusExpected{Problems: []api.ExpectedName{{Name: "backup", Problem: api.RunOverdue}}})[0].Fix
 	const want = "stop its process on b (pid 4090, 'dump'); use `peer unlock --force backup` only as a last resort"

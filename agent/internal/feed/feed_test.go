@@ -114,7 +114,7 @@ func TestReadersDoNotRaceTheWriter(t *testing.T) {
 
 // A flood of one event class does not evict other classes. A reader that keeps up gets every event,
 // and a slow reader gets a reset for each gap.
-func TestFloodKeepsOtherEvents(t *testing.T) {
+func TestFloodOfOneEventTypeDoesNotEvictOtherTypes(t *testing.T) {
 	for _, flood := range []api.EventType{api.EventLockAcquired, api.EventLockReleased, api.EventLockLost, api.EventUpdated} {
 		f := feed.New("now", 4, time.Now)
 		rare := map[uint64]api.EventType{1: api.EventFailed, 50: api.EventUser, 98: api.EventRedisDown}

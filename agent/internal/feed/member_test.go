@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-func TestIDOfAUserEvent(t *testing.T) {
+func TestUserEventIDCombinesSenderAndSequenceNumber(t *testing.T) {
 	for from, want := range map[cluster.Instance]string{0: "0000000000000002.7", 1: "0000000000000001.7"} {
 		e := feed.FromClusterEvent(cluster.Event{Type: cluster.Called, Member: cluster.Member{Instance: 2}, Call: cluster.Call{From: from, Number: 7}})
 		if e.User.ID != want {

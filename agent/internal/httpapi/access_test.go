@@ -56,7 +56,7 @@ func (u osUser) dial(path string) (net.Conn, error) {
 
 // Every route in the route table enforces its access level for each kind of caller, over TCP and
 // the socket.
-func TestAccess(t *testing.T) {
+func TestEveryRouteEnforcesItsAccessLevel(t *testing.T) {
 	if os.Geteuid() != 0 {
 		testenv.Unavailable(t, "root", "other users cannot be played")
 	}
@@ -154,7 +154,7 @@ func TestAccess(t *testing.T) {
 
 // force=true requires an operator, even though the route itself does not. The response includes the
 // socket path.
-func TestForceNeedsAnOperator(t *testing.T) {
+func TestForcedLockReleaseRequiresAnOperator(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

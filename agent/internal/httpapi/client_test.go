@@ -93,7 +93,7 @@ func TestClientAndServerAgree(t *testing.T) {
 	})
 }
 
-func TestTLS(t *testing.T) {
+func TestTLSServerAcceptsHTTPSAndRejectsPlainHTTP(t *testing.T) {
 	other := httptest.NewTLSServer(nil) // started only to borrow its certificate
 	defer other.Close()
 	roots := x509.NewCertPool()

@@ -13,7 +13,7 @@ import (
 
 // The pool is full, and other clients keep filling the overflow slots. A slow lock holder keeps its
 // connection until its lease has ended.
-func TestHolderKeepsItsConnectionAtTheLimit(t *testing.T) {
+func TestLockHolderStaysConnectedAtConnectionLimit(t *testing.T) {
 	type step struct {
 		path, body string
 		status     int

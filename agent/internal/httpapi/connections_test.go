@@ -71,7 +71,7 @@ func TestHugeHeaderIsRefused(t *testing.T) {
 	})
 }
 
-func TestBlockingRead(t *testing.T) {
+func TestBlockingReadReturnsOnChangeOrTimeout(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		e := startServer(t, a)

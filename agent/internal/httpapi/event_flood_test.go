@@ -13,7 +13,7 @@ import (
 
 // A client stops reading for an hour while lock events flood the feed. It stays connected and still
 // receives a user event, which also appears on the page. The client does not delay shutdown.
-func TestBusyReaderSurvivesLockTraffic(t *testing.T) {
+func TestSlowReaderStillGetsUserEventDuringLockEventFlood(t *testing.T) {
 	t.Run("reader", func(t *testing.T) { testBusyReader(t, "") })
 	t.Run("handler", func(t *testing.T) { testBusyReader(t, "?handle=deploy&handler=h") })
 }

@@ -255,7 +255,7 @@ func TestEveryResponseHasSecurityHeaders(t *testing.T) {
 	}
 }
 
-func TestStartNeedsAListener(t *testing.T) {
+func TestStartFailsWithoutAListener(t *testing.T) {
 	if _, err := httpapi.Start(httpserver.Config{}, toAgent(newFakeAgent())); err == nil {
 		t.Error("Start without a listener succeeded, want an error")
 	}

@@ -26,7 +26,7 @@ func (a *fakeAgent) ChangeKeyring(_ context.Context, r api.KeyringRequest) (api.
 	return api.Keyring{Fingerprint: "0123456789abcdef"}, a.keys.err
 }
 
-func TestKeyringRoutes(t *testing.T) {
+func TestKeyringRequestsAreValidatedAndForwarded(t *testing.T) {
 	a := newFakeAgent()
 	const js = "Content-Type: application/json"
 	e := startServer(t, a)

@@ -271,7 +271,7 @@ func (e *testServer) hold(name string) (net.Conn, *http.Response, *bufio.Reader)
 	return c, resp, bufio.NewReader(resp.Body)
 }
 
-func TestHoldStream(t *testing.T) {
+func TestLockHoldRouteStreamsEventsAsNDJSON(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		a.locking.hold = func(ctx context.Context, name string, _ api.LockRequest, tell func(api.HoldEvent) error) error {
@@ -326,7 +326,7 @@ func TestHoldStream(t *testing.T) {
 }
 
 // The agent can distinguish a disconnected client from one that has stopped reading.
-func TestHoldDistinguishesDisconnectFromStall(t *testing.T) {
+func TestLockHoldDistinguishesDisconnectFromClientNotReading(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		ended := make(chan error, 1)
@@ -415,7 +415,7 @@ func TestLockClient(t *testing.T) {
 	})
 }
 
-func TestHoldClient(t *testing.T) {
+func TestClientHoldYieldsLockEventsUntilStreamEnds(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		var mu sync.Mutex

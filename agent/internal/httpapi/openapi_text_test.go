@@ -42,7 +42,7 @@ func openAPIText(comment, name string, typ reflect.Type) string {
 	}))
 }
 
-func TestOpenAPIText(t *testing.T) {
+func TestOpenAPITextConvertsGoCommentsToDescriptions(t *testing.T) {
 	for comment, want := range map[string]string{
 		"Lease answers POST /v1/locks":       "The response to POST /v1/locks.",
 		"Lease is valid for ExpiresInMS":     "Valid for `expires_in_ms`.",

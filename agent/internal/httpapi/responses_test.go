@@ -29,7 +29,7 @@ func decode[T any](t *testing.T, a testResponse) T {
 	return v
 }
 
-func TestMembersFilters(t *testing.T) {
+func TestMembersRouteAppliesQueryFilters(t *testing.T) {
 	a := newFakeAgent()
 	a.members.Members[1].State = "failed"
 	a.members.Members[1].Eligible = false
@@ -128,7 +128,7 @@ func TestEmptyListsAndMapsAreNotNull(t *testing.T) {
 	}
 }
 
-func TestNextRoute(t *testing.T) {
+func TestNextRouteForwardsQueryAndReturnsPeersOrError(t *testing.T) {
 	a := newFakeAgent()
 	var got httpapi.NextQuery
 	var fail error
@@ -168,7 +168,7 @@ func TestNextRoute(t *testing.T) {
 	}
 }
 
-func TestLockReadRoutes(t *testing.T) {
+func TestLockReadRoutesReturnLocksOrRedisError(t *testing.T) {
 	a := newFakeAgent()
 	a.locks.Locks = []api.Lock{{Name: "deploy/eu", Fence: 7, Holder: &api.LockHolder{Node: "b", PID: 9}}}
 	e := startServer(t, a)
@@ -294,7 +294,7 @@ func TestPanicReturns500WithoutLeakingItsValue(t *testing.T) {
 	}
 }
 
-func TestMetrics(t *testing.T) {
+func TestMetricsCountRequestsByRouteAndStatus(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	up := prometheus.NewGauge(prometheus.GaugeOpts{Name: "peer_ready", Help: "x"})
 	reg.MustRegister(up)

@@ -269,7 +269,7 @@ func TestServiceWritesAreValidatedAndForwarded(t *testing.T) {
 	}
 }
 
-func TestNextAsText(t *testing.T) {
+func TestNextRouteReturnsPlainTextOnRequest(t *testing.T) {
 	a := newFakeAgent()
 	a.next = func(httpapi.NextQuery) (api.Next, error) {
 		return api.Next{Peers: []api.NextPeer{{Name: "b", Addr: "10.0.0.2", Port: 8080}, {Name: "c", Addr: "fd00::3", Port: 81}}}, nil
@@ -310,7 +310,7 @@ func TestNextAsText(t *testing.T) {
 const wantPrometheusTargets = `[{"targets":["10.0.0.2:5432"],"labels":{"__meta_peer_eligible":"true","__meta_peer_health":"passing","__meta_peer_node":"b","__meta_peer_service":"db","__meta_peer_service_id":"db-1","__meta_peer_service_tags":",,","__meta_peer_status":"alive","__meta_peer_tag_rack_id":"7","__meta_peer_tag_zone":"z1","__meta_peer_zone":"z1"}}]
 `
 
-func TestPrometheusSD(t *testing.T) {
+func TestPrometheusDiscoveryListsInstancesAsTargets(t *testing.T) {
 	a := newFakeAgent()
 	a.services = twoServices()
 	e := startServer(t, a)
@@ -368,7 +368,7 @@ func TestPrometheusSDLabelCollisionIsDeterministic(t *testing.T) {
 }
 
 // promtool can read the service discovery response.
-func TestPromtoolReadsSD(t *testing.T) {
+func TestPromtoolAcceptsServiceDiscoveryResponse(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	promtool, err := exec.LookPath("promtool")

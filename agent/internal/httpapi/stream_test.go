@@ -42,7 +42,7 @@ func readLines(t *testing.T, r *bufio.Reader, n int) []string {
 	return out
 }
 
-func TestEventStream(t *testing.T) {
+func TestEventStreamSendsEventsAndKeepAliveComments(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		e := startServer(t, a)
@@ -112,7 +112,7 @@ func TestEventStreamStartsAtRequestedPosition(t *testing.T) {
 	})
 }
 
-func TestAClientThatDoesNotReadIsCutOff(t *testing.T) {
+func TestEventStreamDisconnectsClientThatStopsReading(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		e := startServer(t, a)

@@ -28,7 +28,7 @@ func serverWithPool(size int) *Server {
 
 // An ordinary user may take one of the pool's two slots. The second connection uses the overflow
 // slot until the third evicts it. The evicted client receives an explanation.
-func TestEvictedClientIsToldWhy(t *testing.T) {
+func TestEvictedClientReceives503TooManyStreams(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -37,7 +37,7 @@ func FuzzHost(f *testing.F) {
 	})
 }
 
-func TestAnyAddressIsAllowedBeyondLoopback(t *testing.T) {
+func TestNonLoopbackListenerAllowsAnyIPAddressAsHostHeader(t *testing.T) {
 	for listen, want := range map[string]bool{
 		"127.0.0.1:7980": false, "[::1]:7980": false, "localhost:7980": false,
 		"0.0.0.0:7980": true, ":7980": true, "[::]:7980": true, "10.0.0.1:7980": true, "host-a:7980": true,

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 )
 
-func TestRequestsLockRequiresAnOperator(t *testing.T) {
+func TestOnlyOperatorsCanAcquireAnElectionsRequestsLock(t *testing.T) {
 	var user access.User
 	table := &Table{userOf: func(context.Context) access.User { return user }}
 	name := api.RequestsLock("db")

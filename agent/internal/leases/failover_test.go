@@ -49,7 +49,7 @@ func TestReleaseRetriesTransientRedisErrors(t *testing.T) {
 }
 
 // The clients wait 8 s for the response to a release.
-func TestReleaseBlamesAStalledRedisWithinSevenSeconds(t *testing.T) {
+func TestReleaseReportsHungRedisWithinSevenSeconds(t *testing.T) {
 	runRestart(t, "stalled", func(w *restartFixture) {
 		w.redis.Stall()
 		w.want(w.release, api.KindRedis, 0, 7*time.Second)

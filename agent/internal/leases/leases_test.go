@@ -412,7 +412,7 @@ func TestReleasingAHoldEndsItsStream(t *testing.T) {
 }
 
 // A lock with at_least_ms stays taken for that time, even after its connection is gone.
-func TestAtLeastKeepsTheLockTaken(t *testing.T) {
+func TestAtLeastOptionKeepsLockHeldForMinimumTime(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		q := mustQuery(t, 3000, 0)
 		q.atLeast = time.Minute
@@ -454,7 +454,7 @@ func TestAtLeastKeepsTheLockTaken(t *testing.T) {
 
 // at_least_ms does not apply if the client never received its grant, because its job cannot have
 // started.
-func TestAtLeastIsIgnoredIfGrantWasNotDelivered(t *testing.T) {
+func TestMinimumHoldTimeIsIgnoredIfClientNeverReceivedTheLock(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		q := mustQuery(t, 3000, 0)
 		q.atLeast = time.Minute
@@ -580,7 +580,7 @@ func TestRedisFailuresAreReportedAsProblems(t *testing.T) {
 	})
 }
 
-func TestCloseEndsHoldsAndWaitsButKeepsLeases(t *testing.T) {
+func TestCloseEndsHoldStreamsAndWaitingRequestsButKeepsLeases(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		l := w.acquire("demo", 600000, 0)
@@ -755,7 +755,7 @@ func TestHoldReportsLostOrBusyLock(t *testing.T) {
 
 // A client that stops reading may still be running its job, so it keeps the lock until the last
 // deadline that it was sent.
-func TestStalledHoldClientKeepsLockUntilDeadline(t *testing.T) {
+func TestClientThatStopsReadingKeepsLockUntilDeadline(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		for _, c := range []struct {
@@ -895,7 +895,7 @@ func TestCloseReturnsWhileRedisHangs(t *testing.T) {
 	})
 }
 
-func TestSemaphoresAndSharedLocks(t *testing.T) {
+func TestSemaphoresAndSharedLocksAdmitSeveralHolders(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		take := func(r api.LockRequest) (api.Lease, error) { return w.table.AcquireLock(ctx, "pool", r) }

@@ -19,7 +19,7 @@ import (
 // Redis fails one second after granting a lock with the default TTL. A command must then stop 9.65
 // s after the grant, and a job that uses a client library 13.35 s after it. The lock is reported as
 // lost only if the job had to stop.
-func TestReleaseDuringAnOutage(t *testing.T) {
+func TestReleaseDuringRedisOutageReportsLossOnlyIfJobHadToStop(t *testing.T) {
 	const ms = time.Millisecond
 	down := (*testredis.Simulated).Cut
 	hung := (*testredis.Simulated).Stall

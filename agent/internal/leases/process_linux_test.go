@@ -11,7 +11,7 @@ import (
 )
 
 // A process takes three locks and releases one. Its exit is reported for the other two.
-func TestLocksShareTheWatchOnTheirProcess(t *testing.T) {
+func TestLocksOfOneProcessShareOneExitWatcher(t *testing.T) {
 	child := exec.CommandContext(t.Context(), "sleep", "600")
 	if err := child.Start(); err != nil {
 		t.Fatal(err)
@@ -49,7 +49,7 @@ func TestLocksShareTheWatchOnTheirProcess(t *testing.T) {
 }
 
 // If peer lock is killed, its guard keeps the connection, and so the lock, until the job has stopped.
-func TestHoldDoesNotWatchItsProcess(t *testing.T) {
+func TestStreamedLockDoesNotWatchForClientProcessExit(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		q := mustQuery(t, 3000, 0)
 		q.hostPID = os.Getpid()
@@ -68,7 +68,7 @@ func TestHoldDoesNotWatchItsProcess(t *testing.T) {
 	})
 }
 
-func TestSuccessiveLocksReuseALingeringWatch(t *testing.T) {
+func TestSuccessiveLocksReuseTheProcessExitWatcher(t *testing.T) {
 	w := processWatcher{linger: time.Hour}
 	var watches [2]*watchedProcess
 	for i := range watches {

@@ -157,7 +157,7 @@ func TestCallsSurviveRedisRestart(t *testing.T) {
 	}
 }
 
-func TestWaitsDuringRedisRestart(t *testing.T) {
+func TestLockWaitersKeepTheirDeadlinesDuringRedisRestart(t *testing.T) {
 	for _, wait := range []time.Duration{0, time.Second} {
 		runRestart(t, fmt.Sprint("a wait of ", wait, " is not extended"), func(w *restartFixture) {
 			w.restart(restartTime)
@@ -196,7 +196,7 @@ func TestWaitsDuringRedisRestart(t *testing.T) {
 
 // Redis restarts without its data. A lock counts as lost only if its job was still running after
 // the restart.
-func TestReleaseAfterRedisLostItsData(t *testing.T) {
+func TestReleaseReportsLostLockOnlyIfJobRanPastRedisDataLoss(t *testing.T) {
 	runRestart(t, "finished in the outage", func(w *restartFixture) {
 		w.restart(time.Second)
 		w.redis.Mini().FlushAll()

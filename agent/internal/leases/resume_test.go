@@ -45,7 +45,7 @@ func TestLeaseMovesToTheAgentThatResumesIt(t *testing.T) {
 
 // A client moves its lease to a second agent while a renewal is still waiting on the first. That
 // old renewal must not take the lease back.
-func TestWaitingRenewalDoesNotTakeAMovedLeaseBack(t *testing.T) {
+func TestPendingRenewalDoesNotReclaimLeaseMovedToAnotherAgent(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		second := New(Config{Locks: w.other, User: func(context.Context) access.User { return w.user }, Waiters: 3, Logger: hclog.NewNullLogger()})
@@ -76,7 +76,7 @@ func TestWaitingRenewalDoesNotTakeAMovedLeaseBack(t *testing.T) {
 }
 
 // Other clients have used up the quota of a restarted agent. An earlier holder can still renew and release.
-func TestFullQuotaDoesNotBlockAnEarlierHolder(t *testing.T) {
+func TestExistingHolderCanRenewAndReleaseDespiteFullQuota(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		restarted := New(Config{Locks: w.other, User: w.table.userOf, Logger: hclog.NewNullLogger()})
 		defer restarted.Close()

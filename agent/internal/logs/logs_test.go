@@ -65,7 +65,7 @@ func TestWaitBlocksUntilALineIsLogged(t *testing.T) {
 	})
 }
 
-func TestFloodKeepsOtherLines(t *testing.T) {
+func TestLogFloodDoesNotEvictUnrelatedLines(t *testing.T) {
 	r := logs.New(time.Now, func() hclog.Level { return hclog.Debug })
 	r.Accept("gossip", hclog.Info, "member failed")
 	r.Accept("http", hclog.Warn, "limit reached")

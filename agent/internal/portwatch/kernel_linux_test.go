@@ -54,7 +54,7 @@ func TestKernelFindsListeners(t *testing.T) {
 	}
 }
 
-func TestKernelOwnsOnlyItsAddresses(t *testing.T) {
+func TestKernelOwnsIsTrueOnlyForLocalAddresses(t *testing.T) {
 	var kernel Kernel
 	all, err := net.InterfaceAddrs()
 	if err != nil {

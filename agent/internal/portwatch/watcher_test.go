@@ -104,7 +104,7 @@ func (w *world) play(t *testing.T, script string) {
 
 var crashLoop = "pass " + strings.Repeat("close warned open ok ", 5) + "close looping "
 
-func TestRules(t *testing.T) {
+func TestWatcherWarnsOnlyWhenAKnownLocalListenerCloses(t *testing.T) {
 	for name, script := range map[string]string{
 		"restart":                     "pass ok close warned 5s warned open ok",
 		"no probe has passed":         "ok close ok",

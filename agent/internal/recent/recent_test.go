@@ -69,7 +69,7 @@ func (h *host) ServicesChanged(ctx context.Context, _ string, _ uint64) error {
 	return nil
 }
 
-func TestMayReturnMatchesOnlyPreviousRotation(t *testing.T) {
+func TestOnlyServicesInRotationBeforeRestartAreExpectedBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var manyTags []string
 		for i := range 100 {
@@ -99,7 +99,7 @@ func TestMayReturnMatchesOnlyPreviousRotation(t *testing.T) {
 	})
 }
 
-func TestAnyServiceMayReturnIfTheFileIsUnusable(t *testing.T) {
+func TestEveryServiceIsExpectedBackIfRotationFileIsInvalid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for content, want := range map[string]bool{
 			`{"schema":"peer.rotation/v1","services":{"web":[]}}`: false,
@@ -122,7 +122,7 @@ func TestAnyServiceMayReturnIfTheFileIsUnusable(t *testing.T) {
 }
 
 // The first agent after an upgrade stops before its instances have returned.
-func TestSettlingAgentDoesNotCreateTheFile(t *testing.T) {
+func TestAgentStoppedDuringStartupDoesNotCreateRotationFile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHost(t)
 		h.settling = true
@@ -133,7 +133,7 @@ func TestSettlingAgentDoesNotCreateTheFile(t *testing.T) {
 	})
 }
 
-func TestFileIsWrittenRarely(t *testing.T) {
+func TestRotationFileWritesAreRateLimited(t *testing.T) {
 	for name, tt := range map[string]struct {
 		at        func(second int) cluster.Service
 		maxWrites int64

@@ -79,7 +79,7 @@ func (s *holdScenario) expect(want string) {
 	}
 }
 
-func TestHoldsAtDifferentAddressesGetDistinctIDs(t *testing.T) {
+func TestInstancesAnnouncedAtDifferentAddressesGetDistinctIDs(t *testing.T) {
 	runHolds(t, func(s *holdScenario) {
 		crash := s.at("a")
 		s.at("B.")
@@ -93,7 +93,7 @@ func TestHoldsAtDifferentAddressesGetDistinctIDs(t *testing.T) {
 	})
 }
 
-func TestHoldDrainStaysWithItsAddress(t *testing.T) {
+func TestDrainOfAnnouncedInstanceStaysWithTheSameAddress(t *testing.T) {
 	for _, first := range []string{"", "a"} {
 		runHolds(t, func(s *holdScenario) {
 			s.at(first)
@@ -126,7 +126,7 @@ func TestHoldDrainStaysWithItsAddress(t *testing.T) {
 	}
 }
 
-func TestHoldAdoptsDrainWithoutAddress(t *testing.T) {
+func TestStoredDrainWithoutAddressAppliesToFirstAnnouncedInstance(t *testing.T) {
 	runHolds(t, func(s *holdScenario) {
 		err := s.disk.WriteFile(s.r.file.path, []byte(`{"schema":"peer.kept-services/v1","drained_services":{"web-80":""}}`))
 		expectResult(s.T, err, "<nil>")
@@ -140,7 +140,7 @@ func TestHoldAdoptsDrainWithoutAddress(t *testing.T) {
 	})
 }
 
-func TestHoldMaintenanceStaysWithItsAddress(t *testing.T) {
+func TestMaintenanceOfAnnouncedInstanceStaysWithTheSameAddress(t *testing.T) {
 	runHolds(t, func(s *holdScenario) {
 		crash := s.at("a")
 		s.startMaintenance()
@@ -152,7 +152,7 @@ func TestHoldMaintenanceStaysWithItsAddress(t *testing.T) {
 	})
 }
 
-func TestHoldReportsUnderEitherDefaultID(t *testing.T) {
+func TestReportCheckAcceptsInstanceIDWithOrWithoutAddressSuffix(t *testing.T) {
 	runHolds(t, func(s *holdScenario) {
 		report := api.PassRequest{Health: "warning"}
 		crash := s.at("a")
@@ -170,7 +170,7 @@ func TestHoldReportsUnderEitherDefaultID(t *testing.T) {
 	})
 }
 
-func TestNewestConnectedHolderDefinesInstance(t *testing.T) {
+func TestAnnouncedInstanceUsesDefinitionOfNewestConnectedProcess(t *testing.T) {
 	runHolds(t, func(s *holdScenario) {
 		s.announce(api.Registration{ID: "w", Addr: "a", Tags: []string{"v1"}, Draining: true})
 		s.drain("w", false)
@@ -201,7 +201,7 @@ func TestHolderIsEvictedIfItsDefinitionNoLongerFits(t *testing.T) {
 	})
 }
 
-func TestUnconfirmedHoldLeavesNothing(t *testing.T) {
+func TestHoldRegistersNoInstanceIfConfirmationCannotBeSent(t *testing.T) {
 	runHolds(t, func(s *holdScenario) {
 		err := s.r.Hold(s.Context(), "web", api.Registration{Port: 80}, func(string, string) error { return io.ErrClosedPipe })
 		expectResult(s.T, err, "closed pipe")

@@ -42,7 +42,7 @@ func expectResult(t *testing.T, err error, want string) {
 	}
 }
 
-func TestHoldConflictsWithOtherRegistrations(t *testing.T) {
+func TestAnnouncedInstanceConflictsWithOtherRegistrations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := openRegistry(t, newDisk())
 		ctx := t.Context()

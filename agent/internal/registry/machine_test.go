@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-func TestFingerprint(t *testing.T) {
+func TestMachineFingerprintIsStableAndDiffersBetweenMachines(t *testing.T) {
 	of := func(id, card, bridge, dir string) string {
 		return fingerprint(fstest.MapFS{
 			"etc/machine-id":             {Data: []byte(id)},
@@ -40,7 +40,7 @@ func TestFingerprint(t *testing.T) {
 	}
 }
 
-func TestStoredStateAfterHostRename(t *testing.T) {
+func TestStoredServicesAreRestoredOnRenamedHostButNotOnClone(t *testing.T) {
 	type boot struct {
 		node, machine string
 		want          string // the service that is restored

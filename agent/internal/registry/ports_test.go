@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-func TestWhichPortsAreWatched(t *testing.T) {
+func TestPortIsWatchedOnlyIfProbedAndNoCheckToleratesFailures(t *testing.T) {
 	for name, tt := range map[string]struct {
 		change func(*Service)
 		want   bool

@@ -168,7 +168,7 @@ func TestRewrittenStateFileIsPrivate(t *testing.T) {
 }
 
 // The shortcut in validateRecord accepts the same records as the cluster does.
-func TestRecordSizeLimitMatchesTheClusters(t *testing.T) {
+func TestRegistryAndClusterEnforceTheSameRecordSizeLimit(t *testing.T) {
 	for _, tags := range [][]string{{"t"}, {strings.Repeat("<", 200)}, append(slices.Repeat([]string{"t"}, 63), strings.Repeat("t", 256))} {
 		tag := tags[0]
 		r := Open(Config{FS: newDisk(), Tags: map[string]string{"rack": tag}, Logger: hclog.NewNullLogger()})
@@ -187,7 +187,7 @@ func TestRecordSizeLimitMatchesTheClusters(t *testing.T) {
 	}
 }
 
-func TestPostCheckRequiresAnOperator(t *testing.T) {
+func TestRegisteringHTTPPostCheckRequiresAnOperator(t *testing.T) {
 	user := access.WithCaller(t.Context(), access.Caller{HasUID: true, UID: 4242, Level: access.Use})
 	r := openRegistry(t, newDisk())
 	reg := api.Registration{Port: 1, Check: &api.ServiceCheck{HTTP: "http://127.0.0.1:1/", Method: "POST"}}

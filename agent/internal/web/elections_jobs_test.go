@@ -51,7 +51,7 @@ func describeWork(w web.Timeline) string {
 	return out.String()
 }
 
-func TestTimelines(t *testing.T) {
+func TestTimelinesShowRunsAndGapsInOwnership(t *testing.T) {
 	leads := runBetween("cron", "c", 15, 0, api.RunRunning, 0, "")
 	var nightly []api.Run
 	for _, day := range []float64{7, 6, 5, 3, 2} {
@@ -183,7 +183,7 @@ func crowdedSnapshot() web.Snapshot {
 	return s
 }
 
-func TestALargeClusterMakesAShortPage(t *testing.T) {
+func TestPageStaysShortForALargeCluster(t *testing.T) {
 	s := crowdedSnapshot()
 	v := web.NewView(s)
 	if l := v.Locks; len(l.Rows) != 1 || l.Total != "1 lock; 1024 more in elections" {
@@ -203,7 +203,7 @@ func TestALargeClusterMakesAShortPage(t *testing.T) {
 }
 
 // Members are sorted before the list is truncated for the page.
-func TestMembersAreSortedBeforeTheyAreCut(t *testing.T) {
+func TestMemberListIsSortedBeforeTruncation(t *testing.T) {
 	s := crowdedSnapshot()
 	s.Members.Members[500].State = api.StateFailed
 	for order, want := range map[string]string{"": "host-0500", "name": "host-0000", "-name": "host-0999", "-rtt": "host-0999", "rtt": "host-0500"} {
@@ -238,7 +238,7 @@ func TestFilterAppliesToAllPageSections(t *testing.T) {
 	}
 }
 
-func TestDetailPages(t *testing.T) {
+func TestDetailPagesDescribeTheSelectedItem(t *testing.T) {
 	critical := func(node string, local *api.LocalService) api.ServiceInstance {
 		return api.ServiceInstance{ID: "web", Node: node, Addr: "10.0.0.1", Port: 80, State: api.StateAlive, Health: api.HealthCritical, Local: local}
 	}
@@ -297,7 +297,7 @@ Runs: 24 Nov 11:30:00 | b | 1 min | lost its lock | released by force | 9970`},
 	}
 }
 
-func TestWhichTimelinesAreOpen(t *testing.T) {
+func TestTimelinesWithProblemsOrMatchingHostsStartExpanded(t *testing.T) {
 	election := func(name string, standby api.ShardHost, unowned ...int) api.ShardSet {
 		term := runBetween(name, "host-a", 15, 0, api.RunRunning, 0, "")
 		return api.ShardSet{Name: name, Shards: []api.Shard{owner(0, term)}, Hosts: []api.ShardHost{candidate("host-a", 1), standby}, Unowned: unowned}
@@ -341,7 +341,7 @@ func TestWhichTimelinesAreOpen(t *testing.T) {
 	}
 }
 
-func TestManyElectedServicesAreOneTag(t *testing.T) {
+func TestMemberRowCollapsesManyElectedServicesIntoOneTag(t *testing.T) {
 	elected := func(name string, health api.ServiceHealth) api.Service {
 		return api.Service{Name: name, Health: health, Meta: map[string]string{"shard": "0", "fence": "1"}}
 	}

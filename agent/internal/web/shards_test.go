@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestShardsOfAMemberAreOneTag(t *testing.T) {
+func TestMemberRowCollapsesHealthyShardsIntoOneTag(t *testing.T) {
 	m := api.Member{Name: "a", State: api.StateAlive}
 	for i, health := range []api.ServiceHealth{"", api.HealthCritical, "", ""} {
 		m.Services = append(m.Services, api.Service{ID: fmt.Sprint("jobs/", i), Name: "web", Health: health, Meta: map[string]string{"shard": fmt.Sprint(i), "fence": "1"}})

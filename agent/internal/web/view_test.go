@@ -6,7 +6,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestGossipFactAgreesWithGossipCheck(t *testing.T) {
+func TestGossipSummaryOnPageAgreesWithGossipHealthCheck(t *testing.T) {
 	for result, want := range map[api.CheckResult]string{api.CheckPass: "healthy", api.CheckWarn: "degraded"} {
 		st := api.Status{Checks: []api.Check{{Name: "gossip", Status: result}, {Name: "redis", Status: api.CheckWarn}}}
 		if got := gossipFact(st).Value; got != want {

@@ -164,7 +164,7 @@ func TestHiddenCharactersAreShown(t *testing.T) {
 // visibleText returns the text of a page without its attributes.
 func visibleText(page string) string { return regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page, "") }
 
-func TestViewOfMembers(t *testing.T) {
+func TestMemberTableShowsARowForEachMember(t *testing.T) {
 	s := snapshot("x")
 	s.Status.Node.Version = "1.0"
 	ms := 1500.0
@@ -397,7 +397,7 @@ func TestOutOfRotationReasonIsShownAsText(t *testing.T) {
 	}
 }
 
-func TestViewOfLocks(t *testing.T) {
+func TestLockTableShowsHoldersWaitersAndRedisErrors(t *testing.T) {
 	s := snapshot("x")
 	since := asOf.Add(-12 * time.Minute)
 	s.Members.Members = []api.Member{{Name: "b", State: "failed"}, {Name: "a", State: "alive"}}

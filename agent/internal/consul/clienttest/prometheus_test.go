@@ -19,7 +19,7 @@ import (
 
 // Prometheus's consul_sd, as it runs in Prometheus, finds the targets and follows
 // their health.
-func TestPrometheus(t *testing.T) {
+func TestPrometheusDiscoversTargetsThroughConsulAPI(t *testing.T) {
 	a := start(t, "a", nil, agent.ServiceConfig{Name: "web", Port: 80, Tags: []string{"v1"}, Check: agent.CheckConfig{TTL: time.Hour}})
 	b := start(t, "b", []string{a.GossipAddr()}, agent.ServiceConfig{Name: "web", Port: 81, Addr: "10.0.0.2"})
 	cfg := promconsul.DefaultSDConfig

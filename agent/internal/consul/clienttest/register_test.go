@@ -52,7 +52,7 @@ func checkLifecycle(t *testing.T, transcript string) {
 	}
 }
 
-func TestGoClientRegisters(t *testing.T) {
+func TestConsulGoClientCanRegisterServices(t *testing.T) {
 	t.Parallel()
 	c, err := consulapi.NewClient(&consulapi.Config{Address: startWith(t, "a", withToken(t)).ConsulAddr(), Token: token})
 	if err != nil {
@@ -97,7 +97,7 @@ func TestGoClientRegisters(t *testing.T) {
 	checkLifecycle(t, out.String())
 }
 
-func TestOtherClientsRegister(t *testing.T) {
+func TestNonGoConsulClientsCanRegisterServices(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for _, tt := range []struct{ name, program, flag, probe, script, install string }{
@@ -129,7 +129,7 @@ func TestOtherClientsRegister(t *testing.T) {
 
 // This test replays the requests that Spring Cloud Consul sends from application startup to
 // shutdown. Spring escapes the colon in a check ID, and sends null for unset fields.
-func TestSpringCloudRequests(t *testing.T) {
+func TestSpringCloudConsulRequestsAreAccepted(t *testing.T) {
 	t.Parallel()
 	a := startWith(t, "a", withToken(t))
 	const (

@@ -13,7 +13,7 @@ import (
 )
 
 // consul-template renders the instances that are well, and again when that changes.
-func TestConsulTemplate(t *testing.T) {
+func TestConsulTemplateRendersServicesFromAgent(t *testing.T) {
 	a := start(t, "a", nil, agent.ServiceConfig{Name: "web", Port: 80, Tags: []string{"v1"}, Check: agent.CheckConfig{TTL: time.Hour}})
 	b := start(t, "b", []string{a.GossipAddr()}, agent.ServiceConfig{Name: "web", Port: 81, Addr: "10.0.0.2"})
 	out := filepath.Join(t.TempDir(), "out")

@@ -217,7 +217,7 @@ const pageContent = `[...document.querySelectorAll("title, .top, main *")]
 
 const rowState = `document.querySelector('#members-table [title="b"]')?.closest("tr").dataset.state`
 
-func TestPageInABrowser(t *testing.T) {
+func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	b := browser(t)

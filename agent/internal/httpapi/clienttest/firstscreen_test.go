@@ -22,7 +22,7 @@ const (
 // openTimelines is a script that returns the names of the timelines whose lanes can be seen.
 const openTimelines = `[...document.querySelectorAll("li.work")].filter((w) => w.querySelector(".lanes").checkVisibility()).map((w) => w.dataset.key).join()`
 
-func TestFirstScreenInABrowser(t *testing.T) {
+func TestStatusPageShowsKeyFactsWithoutScrolling(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	b := browser(t)
