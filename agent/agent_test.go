@@ -109,7 +109,7 @@ func threeAgents(t *testing.T, host string) {
 	}
 	m, err := ca.Member(t.Context(), "c")
 	if err != nil || m.Addr != c.GossipAddr() || !strings.HasPrefix(m.Addr, host+":") {
-		t.Errorf("c is at %s, %v; want %s", m.Addr, err, c.GossipAddr())
+		t.Errorf("Member(c).Addr = %s, %v; want %s", m.Addr, err, c.GossipAddr())
 	}
 	if err := b.Stop(t.Context()); err != nil {
 		t.Error(err)

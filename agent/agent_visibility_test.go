@@ -87,7 +87,7 @@ func TestEveryWriteIsVisibleToTheNextRead(t *testing.T) {
 			t.Fatalf("%s: %v", step.name, err)
 		}
 		if got := step.read(); got != step.want {
-			t.Errorf("after %s: got %v, want %v", step.name, got, step.want)
+			t.Errorf("read after %s = %v, want %v", step.name, got, step.want)
 		}
 	}
 }

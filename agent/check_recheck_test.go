@@ -52,7 +52,7 @@ func TestRegisterOrUndrainRechecksInstanceHealthImmediately(t *testing.T) {
 			err := hint()
 			w.Sleep(500 * time.Millisecond)
 			if got := health(); err != nil || got != "passing" || probes.Load() != 2 {
-				w.Errorf("after %s: %s after %d probes, %v; want passing after 2", name, got, probes.Load(), err)
+				w.Errorf("after %s: health = %s after %d probes, error %v; want passing after 2 probes", name, got, probes.Load(), err)
 			}
 		}
 	})

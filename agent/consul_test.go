@@ -73,7 +73,7 @@ func TestConsulAPIServesServicesOfAllMembers(t *testing.T) {
 	select {
 	case r := <-waiting:
 		if r.index == index || !strings.Contains(r.body, `"Node":"b"`) {
-			t.Errorf("blocking read: index %s, was %s: %s; want a new index and node b", r.index, index, r.body)
+			t.Errorf("blocking read returned index %s (previously %s) and body %s; want a new index and node b", r.index, index, r.body)
 		}
 	case <-time.After(20 * time.Second):
 		t.Fatal("the blocking read did not return within 20s of the change")
@@ -171,7 +171,7 @@ func TestConsulAPIAcceptsTokenHeader(t *testing.T) {
 			}
 		})
 		if status != want {
-			t.Errorf("%q: got %d, want %d", header, status, want)
+			t.Errorf("request with header %q: status = %d, want %d", header, status, want)
 		}
 	}
 	// The agent's own API does not accept that header.
@@ -196,7 +196,7 @@ func TestInvalidConsulSettingsAreRejected(t *testing.T) {
 		cfg := agent.DefaultConfig()
 		cfg.Consul = c
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%+v: %v, want %s", c, err, want)
+			t.Errorf("Validate with Consul settings %+v = %v, want an error containing %s", c, err, want)
 		}
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -236,7 +236,7 @@ func TestIdleConsulClientDoesNotDelayLeave(t *testing.T) {
 	go func() { _ = a.Stop(context.Background()) }()
 	testenv.Eventually(t, "b knows that a is gone", func() bool { return b.Status(t.Context()).Cluster.Alive == 1 })
 	if d := time.Since(began); d > 4*time.Second {
-		t.Errorf("b saw a leave after %v, want at most 4s because `peer agent` exits after 4.75s", d)
+		t.Errorf("member b saw member a leave after %v, want at most 4s because `peer agent` exits after 4.75s", d)
 	}
 }
 
@@ -319,7 +319,7 @@ func TestConsulMaintenanceWithTokenDrainsConfiguredInstance(t *testing.T) {
 	}{{"true", 1}, {"false", 2}} {
 		got := consulPut(t, a, "service/maintenance/web?token=secret&enable="+tt.enable, "")
 		if web, err := operatorClient(t, a).Service(t.Context(), "web", api.ServicesQuery{}); got != "200 " || err != nil || web.Eligible != tt.eligible {
-			t.Errorf("enable=%s: %s; %d in rotation, want %d; %v", tt.enable, got, web.Eligible, tt.eligible, err)
+			t.Errorf("PUT maintenance?enable=%s returned %s and left %d instances in rotation, want 200 and %d (Service error: %v)", tt.enable, got, web.Eligible, tt.eligible, err)
 		}
 	}
 }

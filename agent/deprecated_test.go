@@ -142,7 +142,7 @@ func TestDeprecatedServiceMethodsStillWork(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "db", Port: 5432}}
 	})
 	if got := lone.Services().Services; len(got) != 1 || got[0].Name != "db" {
-		t.Errorf("before the join: %+v, want db", got)
+		t.Errorf("Services before the join = %+v, want only db", got)
 	}
 }
 
@@ -170,11 +170,11 @@ func TestDeprecatedLockMethodsStillWork(t *testing.T) {
 	}()
 	held := <-events
 	if all, err := a.Locks(ctx); err != nil || len(all.Locks) != 2 {
-		t.Errorf("locks: %+v, %v, want x and y", all, err)
+		t.Errorf("Locks = %+v, %v; want the locks x and y", all, err)
 	}
 	testenv.Eventually(t, "the agent subscribes to Redis", func() bool { return redis.Listeners() == 1 })
 	if r, err := a.ForceReleaseLock(ctx, "y"); err != nil || r.Fence != held.Fence {
-		t.Errorf("release by force: %+v, %v, want the fence %d", r, err, held.Fence)
+		t.Errorf("ForceReleaseLock = %+v, %v; want fence %d", r, err, held.Fence)
 	}
 	wantKind(t, "hold", <-ended, "")
 

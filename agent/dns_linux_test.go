@@ -188,13 +188,13 @@ func TestDNSNamesResolveThroughGlibc(t *testing.T) {
 	checkResolution(t, startDNSSetup(t, "127.0.0.1:53", manualSnippet(t, "glibc alone"), 0))
 	for addr, want := range map[string]string{"10.1.0.1": "web.service.peer", "192.0.2.9": "files.example.net"} {
 		if got := getent("hosts", addr); !slices.Contains(got, want) {
-			t.Errorf("the name of %s: got %q, want %s", addr, got, want)
+			t.Errorf("reverse lookup of %s = %q, want %s", addr, got, want)
 		}
 	}
 	// If each lookup advanced the rotation by an even number, at most 20 addresses could come
 	// first.
 	if n := countFirstAddresses(300); n <= 20 {
-		t.Errorf("%d of 40 instances came first, want more than 20", n)
+		t.Errorf("%d of 40 instances were ever the first address of a lookup, want more than 20", n)
 	}
 }
 
@@ -209,7 +209,7 @@ func TestDNSNamesResolveThroughDnsmasq(t *testing.T) {
 	// is truncated.
 	mustRun(t, "ip", "addr", "add", "10.2.0.1/24", "dev", "lo")
 	if n := countFirstAddresses(80); n != 40 {
-		t.Errorf("%d of 40 instances came first, want all", n)
+		t.Errorf("%d of 40 instances were ever the first address of a lookup, want all 40", n)
 	}
 	m, _, err := (&mdns.Client{Timeout: 20 * time.Second}).Exchange(new(mdns.Msg).SetQuestion("many.service.peer.", mdns.TypeA), "127.0.0.1:53")
 	if err != nil || len(m.Answer) != 1 || m.Truncated {

@@ -120,7 +120,7 @@ func TestInvalidDNSSettingsAreRejected(t *testing.T) {
 		cfg := agent.DefaultConfig()
 		cfg.DNS = c
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%+v: %v, want %s", c, err, want)
+			t.Errorf("Validate with DNS settings %+v = %v, want an error containing %s", c, err, want)
 		}
 	}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -204,7 +204,7 @@ func TestDNSRotatesAddressesWithoutAffectingNextRoundRobin(t *testing.T) {
 		query(mdns.TypeSRV)
 	}
 	if turns["w1"] != 20 {
-		t.Errorf("40 Next picks between DNS queries = %v, want 20 each", turns)
+		t.Errorf("instances selected by 40 Next calls between DNS queries = %v, want each 20 times", turns)
 	}
 }
 

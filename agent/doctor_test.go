@@ -91,7 +91,7 @@ func TestDoctorReportsChangedRedisKeyspace(t *testing.T) {
 			}
 		}
 		if (got == "") != (want == "") || !strings.Contains(got, want) {
-			t.Errorf("%q: got %q, want %q", url, got, want)
+			t.Errorf("Redis URL %q: doctor finding = %q, want %q", url, got, want)
 		}
 	}
 }
@@ -135,7 +135,7 @@ func TestDoctorReportsEncryptionMismatchOnce(t *testing.T) {
 		t.Errorf("findings:\n%s\nwant:\n%s", strings.Join(got, "\n"), want[0])
 	}
 	if text := a.Status(t.Context()).Verdict.Text; !strings.Contains(text, "2 remembered members accepts this agent: the cluster there is encrypted") {
-		t.Errorf("verdict = %q, want it to say that the remembered members use encryption", text)
+		t.Errorf("status verdict = %q, want it to say that the previously known members use encryption", text)
 	}
 }
 
@@ -196,6 +196,6 @@ func TestDoctorReportsAMemberThatLeft(t *testing.T) {
 	testenv.Eventually(t, "b has left", func() bool { return a.Members().Members[1].State == api.StateLeft })
 	d, err := client(t, a).Doctor(t.Context(), "b")
 	if err != nil || len(d.Findings) != 1 || d.Findings[0].Code != "left" {
-		t.Errorf("got %+v, %v; want one finding, that it has left", d.Findings, err)
+		t.Errorf("Doctor(b) findings = %+v, %v; want a single finding that b has left", d.Findings, err)
 	}
 }

@@ -57,7 +57,7 @@ func TestCandidateStateReachesOtherHosts(t *testing.T) {
 		} {
 			_, err := nodes[0].Client().Stand(w.Context(), "db", api.Candidacy{ID: "bad", Shards: 12, State: &bad})
 			if err == nil || !strings.Contains(err.Error(), want) {
-				w.Errorf("got %v, want %q", err, want)
+				w.Errorf("error = %v, want %q", err, want)
 			}
 		}
 	})

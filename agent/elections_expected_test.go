@@ -32,7 +32,7 @@ func expectedProblems(w *testcluster.World, n *testcluster.Node) func() string {
 func requireKind(w *testcluster.World, err error, want api.Kind) {
 	w.Helper()
 	if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != want {
-		w.Fatalf("got %v, want %s", err, want)
+		w.Fatalf("error = %v, want the kind %s", err, want)
 	}
 }
 

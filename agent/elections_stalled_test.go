@@ -54,7 +54,7 @@ func TestVerdictReportsShardsThatStayUnowned(t *testing.T) {
 			"mail has no owner that works for 1 of 2 shards; on p0: its worker for shard 1 keeps failing; on p1: it cannot use Redis: refused",
 			verdictReasons(w, bystander))
 		if h, err := bystander.Client().Ready(w.Context()); err != nil || !h.OK {
-			w.Errorf("the bystander's readiness: %+v, %v; want OK", h, err)
+			w.Errorf("readiness of the unaffected agent = %+v, %v; want OK", h, err)
 		}
 		metrics, _ := bystander.Client().Raw(w.Context(), "GET", "/metrics", nil, nil)
 		for _, want := range []string{`peer_shards_stalled{cluster="peer"} 1`, `peer_shards_unowned{cluster="peer"} 2`, "peer_status_ok 0"} {

@@ -165,7 +165,7 @@ func TestOwnerPolicySelectsTheShardOwner(t *testing.T) {
 		waitForValue(w, 50*time.Millisecond, "p1:9038", next) // the CRC-32 of the key is 0xcbf43926
 		n, err := nodes[0].Client().Next(w.Context(), api.NextQuery{Service: "jobs", Key: "123456789"})
 		if err != nil || n.Policy != api.PolicyOwner || n.Peers[0].Port != 9038 {
-			w.Errorf("a key without a policy: got %+v, %v, want the owner at port 9038", n, err)
+			w.Errorf("Next with a key and no policy = %+v, %v; want the owner at port 9038", n, err)
 		}
 		set, err := nodes[0].Client().ShardSet(w.Context(), "jobs")
 		if err != nil || len(set.Unowned) != 0 || set.Hosts[0].Owned != 256 || time.Since(*set.Shards[38].Since) > time.Second {

@@ -161,7 +161,7 @@ func FuzzOutcomeReports(f *testing.F) {
 				why = j.Tick(true)
 			}
 			if (why != "") != (failed > 0) {
-				t.Errorf("report %+v while four hosts see %v %% fail: ejection reason %q, want one only if they see failures", r, failed, why)
+				t.Errorf("after report %+v, with four hosts seeing %v%% failures: ejection reason = %q, want an ejection exactly if that rate is above 0", r, failed, why)
 			}
 		}
 	})

@@ -49,7 +49,7 @@ func TestRecordRunRequiresOwnLeaseAndIsVisibleOnAllAgents(t *testing.T) {
 	} {
 		err := writer.RecordRun(ctx, c.name, c.report)
 		if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != c.want {
-			t.Errorf("%s, %+v: got %v, want %v", c.name, c.report, err, c.want)
+			t.Errorf("RecordRun(%s, %+v) = %v, want the error kind %v", c.name, c.report, err, c.want)
 		}
 	}
 

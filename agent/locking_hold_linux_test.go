@@ -50,7 +50,7 @@ func TestHoldIsReleasedAfterClientPowerLoss(t *testing.T) {
 			fmt.Fprintf(c, "POST /v1/locks/demo/hold HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n%s", len(body), body)
 			for lines := bufio.NewScanner(c); !strings.Contains(lines.Text(), `"acquired"`); {
 				if !lines.Scan() {
-					t.Fatal("not acquired: ", lines.Err())
+					t.Fatal("the hold stream ended before the lock was acquired: ", lines.Err())
 				}
 			}
 			dropIncomingPackets(t, c)

@@ -64,11 +64,11 @@ func TestRedisOutageEmitsLockLostEvent(t *testing.T) {
 		return nil
 	})
 	if err == nil {
-		t.Fatal("Do reported no loss")
+		t.Fatal("Do did not report that the lock was lost")
 	}
 	afterStop := lossesAfter("stopped", "lock_lost")
 	if log := get("/v1/logs"); strings.Count(log, "lock lost") != 1 || !strings.Contains(log, "lock=stopped") {
-		t.Errorf("want one loss in the log, got %s", log)
+		t.Errorf("want the lost lock logged once, got the log %s", log)
 	}
 	checkLockLostAlert(t, afterFinish, afterStop)
 }

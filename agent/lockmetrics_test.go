@@ -234,6 +234,6 @@ func TestAtLeastOptionKeepsLockHeldAfterRelease(t *testing.T) {
 	}
 	_, err = c.Acquire(t.Context(), "nightly", api.LockOptions{})
 	if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindLockHeld {
-		t.Errorf("after the release: got %v, want that it is still held", err)
+		t.Errorf("Acquire after the release = %v, want KindLockHeld", err)
 	}
 }

@@ -85,7 +85,7 @@ func TestWaitForNetworkBlocksUntilConfiguredAddressesExist(t *testing.T) {
 			defer cancel()
 			err := c.WaitForNetwork(ctx)
 			if took := time.Since(began); took != tt.took || errors.Is(err, context.DeadlineExceeded) != (took == patience) {
-				t.Errorf("%s: %v after %v, want to wait %v", tt.missing, err, took, tt.took)
+				t.Errorf("missing %s: WaitForNetwork = %v after %v, want it to return after %v", tt.missing, err, took, tt.took)
 			}
 			if n := strings.Count(log.String(), tt.missing); n != tt.lines {
 				t.Errorf("%s is in the log %d times, want %d:\n%s", tt.missing, n, tt.lines, &log)

@@ -156,7 +156,7 @@ func TestReloadIsAtomic(t *testing.T) {
 		_, err := a.Reload(t.Context())
 		var p *api.Problem
 		if !errors.As(err, &p) || p.Kind() != api.KindBadSettings || !strings.Contains(p.Detail, want) {
-			t.Errorf("%q: got %v, want %s", text, err, want)
+			t.Errorf("Reload of %q = %v, want KindBadSettings containing %s", text, err, want)
 		}
 		if tag := a.Members().Members[0].Tags["x"]; tag != "1" || l.GetLevel() != hclog.Info {
 			t.Errorf("%q: after a rejected reload: tag %s, level %s; want 1 and info", text, tag, l.GetLevel())
@@ -336,7 +336,7 @@ func TestSettingsIncludeRuntimeChanges(t *testing.T) {
 	for _, want := range []string{"[log.level]", "[]"} {
 		r, err := a.Reload(t.Context())
 		if err != nil || fmt.Sprint(r.Applied) != want || slices.Contains(r.Unchanged, "log.level") == (want != "[]") || l.GetLevel() != hclog.Info {
-			t.Errorf("applied %v at level %s, %v; want %s", r.Applied, l.GetLevel(), err, want)
+			t.Errorf("Reload applied %v, log level %s, error %v; want %s applied and level info", r.Applied, l.GetLevel(), err, want)
 		}
 	}
 	check("log.level", "info", "peer.yaml:4:14")
@@ -389,7 +389,7 @@ func TestReloadSucceedsAfterPasswordFileMoves(t *testing.T) {
 	}
 	writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), "tags: {x: '2'}\nredis: {password_file: "+is+"}\n")
 	if out, err := a.Reload(t.Context()); err != nil || len(out.NeedsRestart) != 1 {
-		t.Errorf("got %+v, %v; want tags applied, and a restart for redis.password_file", out, err)
+		t.Errorf("Reload = %+v, %v; want tags applied, and a restart required for redis.password_file", out, err)
 	}
 }
 
@@ -415,7 +415,7 @@ func TestNewDNSAddrOnSamePortNeedsRestart(t *testing.T) {
 		_, port, _ := net.SplitHostPort(a.DNSAddr())
 		writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), "dns: {addr: '"+host+":"+port+"', insecure: true}\n")
 		if out, err := a.Reload(t.Context()); err != nil || !slices.Contains(out.NeedsRestart, "dns.addr") {
-			t.Errorf("%s: got %+v, %v; want a restart for dns.addr", host, out, err)
+			t.Errorf("%s: Reload = %+v, %v; want a restart required for dns.addr", host, out, err)
 		}
 	}
 }

@@ -74,7 +74,7 @@ func TestClosedPortSetsInstanceHealthToWarning(t *testing.T) {
 	for name, want := range map[string]api.ServiceHealth{"web": api.HealthWarning, "solo": api.HealthPassing, "tolerant": api.HealthPassing} {
 		group, err := client(t, a).Service(t.Context(), name, api.ServicesQuery{})
 		if err != nil || group.Instances[0].Health != want || !group.Instances[0].Eligible {
-			t.Errorf("%s: got %+v, %v, want it eligible and %s", name, group.Instances, err, want)
+			t.Errorf("instances of %s = %+v, %v; want an eligible instance with health %s", name, group.Instances, err, want)
 		}
 	}
 

@@ -298,7 +298,7 @@ func TestDrainSurvivesWhenStoredTagsAreDropped(t *testing.T) {
 	}
 	again := begin(30)
 	if m, err := client(t, again).Member(t.Context(), "a"); err != nil || m.Eligible || len(m.Tags) != 30 {
-		t.Errorf("after a restart: eligible %v, %d tags, %v, want a drained host with 30", m.Eligible, len(m.Tags), err)
+		t.Errorf("member after a restart: eligible = %v, %d tags, error %v; want it drained with 30 tags", m.Eligible, len(m.Tags), err)
 	}
 	if w := fmt.Sprint(again.Status(t.Context()).Warnings); !strings.Contains(w, "tags that were set at run time are lost: 70 tags") {
 		t.Errorf("the warnings are %s, want one about the lost run-time tags", w)

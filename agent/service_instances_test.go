@@ -61,7 +61,7 @@ func TestTwoInstancesOnOneHostAreListedSeparately(t *testing.T) {
 		"503 no-match":        {"a"},
 	} {
 		if got := turns(api.NextQuery{Exclude: exclude}); got != want {
-			t.Errorf("without %v: got %s, want %s", exclude, got, want)
+			t.Errorf("Next excluding %v selected %s, want %s", exclude, got, want)
 		}
 	}
 	x, err := cb.Next(ctx, api.NextQuery{Service: "web", Explain: true, Exclude: []string{"a/web-2"}})
@@ -163,7 +163,7 @@ func TestDrainMatchesServiceNameBeforeID(t *testing.T) {
 		}
 		slices.Sort(drained)
 		if got := strings.Join(drained, " "); got != step.drained {
-			t.Errorf("drained: %s, want %s", got, step.drained)
+			t.Errorf("drained instances = %s, want %s", got, step.drained)
 		}
 	}
 }
@@ -242,7 +242,7 @@ func TestRegisterRejectsUnreachableAddresses(t *testing.T) {
 		unexpectedErr := tt.want == "" && err != nil
 		missingErr := tt.want != "" && (err == nil || !strings.Contains(err.Error(), tt.want))
 		if unexpectedErr || missingErr {
-			t.Errorf("%+v: got %v, want %q", tt.r, err, tt.want)
+			t.Errorf("Register(%+v) = %v, want the error text %q (empty means no error)", tt.r, err, tt.want)
 		}
 	}
 }
@@ -272,7 +272,7 @@ func TestLocalServiceIsNotAnnounced(t *testing.T) {
 	here := instances(b)
 	there := instances(a)
 	if here != 2 || there != 1 {
-		t.Errorf("%d instances on its host, %d elsewhere; want 2 and 1", here, there)
+		t.Errorf("the registering host lists %d instances and the other host %d, want 2 and 1", here, there)
 	}
 }
 

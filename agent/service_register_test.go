@@ -74,7 +74,7 @@ func TestNonDNSServiceNamesAreReported(t *testing.T) {
 	} {
 		got, err := client(t, a).Raw(t.Context(), http.MethodPut, "/v1/services/"+api.PathSegment(c.name), nil, []byte(`{"port":1,"tags":["traefik.enable=true"]}`))
 		if err != nil || !strings.Contains(string(got), c.want) {
-			t.Errorf("%s: got %s, %v, want %s", c.name, got, err, c.want)
+			t.Errorf("PUT service %s = %s, %v; want it to contain %s", c.name, got, err, c.want)
 		}
 	}
 }

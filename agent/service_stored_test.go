@@ -39,7 +39,7 @@ func TestAddressesStoredByFirstReleaseStillLoad(t *testing.T) {
 			}
 		}
 		if !maps.Equal(got, want) {
-			t.Errorf("advertise %q: got %v, want %v", advertise, got, want)
+			t.Errorf("advertise %q: HostOnly by service = %v, want %v", advertise, got, want)
 		}
 	}
 }
@@ -66,7 +66,7 @@ func TestDrainsStoredByFirstReleaseStillApply(t *testing.T) {
 			got[s.Name] = s.Draining
 		}
 		if want := map[string]bool{"fixed": step.fixed, "spare": false, "batch": true, "web": false, "cache": false, "wildcard": false}; !maps.Equal(got, want) {
-			t.Errorf("drained after %s: %v, want %v", step.name, got, want)
+			t.Errorf("drain state by service after %s = %v, want %v", step.name, got, want)
 		}
 		if err := step.then(a); err != nil {
 			t.Fatal(err)

@@ -380,7 +380,7 @@ func TestNextRespectsHealthFailuresAndWeights(t *testing.T) {
 		"400 bad-request":     {Name: "a", Service: "web", LatencyMS: -1},
 	} {
 		if got := kindOf(cb.Report(ctx, r)); got != want {
-			t.Errorf("%+v: got %s, want %s", r, got, want)
+			t.Errorf("Report(%+v) = %s, want %s", r, got, want)
 		}
 	}
 	if got := turns(1, api.NextQuery{Exclude: []string{"a", "b"}}); got != fmt.Sprintf("%d no-match", http.StatusServiceUnavailable) {

@@ -124,7 +124,7 @@ func TestConfigErrorsHaveLocationAndSuggestion(t *testing.T) {
 	} {
 		_, err := readConfigFile(writeConfigFiles(t, map[string]string{"peer.yaml": c.text}))
 		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%q: got %v, want %s", c.text, err, c.want)
+			t.Errorf("reading the config %q: error = %v, want it to contain %s", c.text, err, c.want)
 		}
 	}
 	_, err := readConfigFile(writeConfigFiles(t, map[string]string{
@@ -154,12 +154,12 @@ func TestUnreadableSettingHidesNoOtherErrors(t *testing.T) {
 		_, err := agent.Load(agent.Sources{File: writeConfigFiles(t, map[string]string{"peer.yaml": c.text}), Flags: c.flags})
 		got := strings.Split(fmt.Sprint(err), "\n")
 		if len(got) != len(c.want) {
-			t.Errorf("%q: got %q, want %q", c.text, got, c.want)
+			t.Errorf("Load of %q: errors = %q, want %q", c.text, got, c.want)
 			continue
 		}
 		for i, want := range c.want {
 			if !strings.Contains(got[i], want) {
-				t.Errorf("%q: got %s, want %s", c.text, got[i], want)
+				t.Errorf("Load of %q: error = %s, want it to contain %s", c.text, got[i], want)
 			}
 		}
 	}
@@ -177,7 +177,7 @@ func TestListenersOnTheSamePortAreRejected(t *testing.T) {
 		_, err := agent.Load(agent.Sources{File: writeConfigFiles(t, map[string]string{"peer.yaml": c.text})})
 		for want := range strings.SplitSeq(c.want, "|") {
 			if !strings.Contains(fmt.Sprint(err), want) {
-				t.Errorf("%s: got %v, want %s", c.text, err, want)
+				t.Errorf("Load of %s: error = %v, want it to contain %s", c.text, err, want)
 			}
 		}
 	}
@@ -326,7 +326,7 @@ func TestLoadPrefersFlagsThenEnvThenFile(t *testing.T) {
 		}
 		i := slices.IndexFunc(e.Values, func(v agent.Value) bool { return v.Path == c.path })
 		if i < 0 {
-			t.Fatalf("no value for %s", c.path)
+			t.Fatalf("the loaded settings have no value for %s", c.path)
 		}
 		got := strings.ReplaceAll(e.Values[i].Text+" "+e.Values[i].From, filepath.Dir(file)+string(filepath.Separator), "")
 		if got != c.want {
@@ -373,7 +373,7 @@ func TestPasswordInWorldReadableFileIsRejected(t *testing.T) {
 		_, err := agent.Load(agent.Sources{File: file})
 		unexpectedErr := c.want == "" && err != nil
 		if got := fmt.Sprint(err); unexpectedErr || !strings.Contains(got, c.want) || strings.Contains(got, "CANARY") {
-			t.Errorf("%s, mode %o: got %v, want %s", c.text, c.mode, err, c.want)
+			t.Errorf("Load of %s with file mode %o: error = %v, want %s without the password", c.text, c.mode, err, c.want)
 		}
 	}
 }

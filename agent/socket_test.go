@@ -35,14 +35,14 @@ func TestAgentTouchesItsAliveFile(t *testing.T) {
 	backdate(alive)
 	testenv.Eventually(t, "the agent touches the file", func() bool { return touched(alive) })
 	if touched(socket) {
-		t.Error("the socket's time changed while the agent was running")
+		t.Error("the socket's modification time changed while the agent was running")
 	}
 	backdate(alive)
 	if err := a.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
 	if !touched(alive) || !touched(socket) {
-		t.Errorf("the stop touched the file: %v, and the socket: %v; want both", touched(alive), touched(socket))
+		t.Errorf("Stop updated the modification time of the alive file = %v, of the socket = %v; want both true", touched(alive), touched(socket))
 	}
 }
 

@@ -174,7 +174,7 @@ func TestCheckJoinedExplainsWhetherAgentHasJoined(t *testing.T) {
 	// until their services have arrived.
 	found := &cluster.View{Members: []cluster.Member{{State: cluster.Alive, Self: true}, {State: cluster.Alive}}}
 	if got := agent.CheckJoined(found, cluster.Stats{}, false); got.Status != api.CheckFail {
-		t.Errorf("before their services have arrived: got %s %q, want fail", got.Status, got.Text)
+		t.Errorf("CheckJoined before the other members' services arrived = %s %q, want fail", got.Status, got.Text)
 	}
 	wrongKey := cluster.Stats{Seeds: seeds(refused), Warnings: []cluster.Warning{{Code: "misfit", Text: "its key differs", Fix: "copy it"}}}
 	want := api.Check{Name: "joined", Status: api.CheckWarn, Text: "alone, because another member refuses this one: its key differs: copy it"}

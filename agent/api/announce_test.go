@@ -68,7 +68,7 @@ func TestAnnounceReleasesAnInstanceConfirmedAfterCancellation(t *testing.T) {
 			_, err = client.Announce(ctx, "web", api.Registration{Port: 80})
 			took := time.Since(began)
 			if !errors.Is(err, context.Canceled) || len(releases) != wantReleases || took > time.Second {
-				t.Errorf("confirmation after %v: Announce = %v with %d releases after %v; want context.Canceled with %d within 1s", delay, err, len(releases), took, wantReleases)
+				t.Errorf("agent confirms after %v: Announce = %v and sent %d release requests in %v; want context.Canceled and %d release requests within 1s", delay, err, len(releases), took, wantReleases)
 			}
 		})
 	}

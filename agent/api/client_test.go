@@ -178,7 +178,7 @@ func TestTokenFileParsing(t *testing.T) {
 		opts, err := api.Credentials{TokenFile: file}.Options()
 		if tt.want != "" {
 			if err == nil || !strings.Contains(err.Error(), tt.want) {
-				t.Errorf("token file %q: got %v, want %s", tt.content, err, tt.want)
+				t.Errorf("token file %q: error = %v, want %s", tt.content, err, tt.want)
 			}
 			continue
 		}
@@ -443,7 +443,7 @@ func TestMissingClientCertificateErrorSuggestsCertFile(t *testing.T) {
 	}
 	defer c.Close()
 	if _, err := c.Status(t.Context()); err == nil || !strings.Contains(err.Error(), "Credentials.CertFile") {
-		t.Errorf("got %v, want the hint at Credentials.CertFile", err)
+		t.Errorf("Status error = %v, want it to mention Credentials.CertFile", err)
 	}
 }
 

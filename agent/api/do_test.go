@@ -63,7 +63,7 @@ func (s *leaseServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (s *leaseServer) wantUnusedRelease(t *testing.T) {
 	t.Helper()
 	if len(s.releases) != 1 {
-		t.Fatalf("got %d releases, want 1", len(s.releases))
+		t.Fatalf("the agent received %d release requests, want 1", len(s.releases))
 	}
 	release := <-s.releases
 	if release.AtLeastMS == nil || *release.AtLeastMS != 0 {
@@ -159,12 +159,12 @@ func TestDoCancelsJobAndReturnsErrorWhenLockIsLost(t *testing.T) {
 				tc.fault(s)
 				<-ctx.Done()
 				if time.Since(began) != tc.after || !isLockLost(context.Cause(ctx)) {
-					t.Errorf("got %v after %v, want a loss after %v", context.Cause(ctx), time.Since(began), tc.after)
+					t.Errorf("the job's context ended with %v after %v, want a lock-lost error after %v", context.Cause(ctx), time.Since(began), tc.after)
 				}
 				return nil
 			})
 			if !isLockLost(err) || !strings.Contains(err.Error(), tc.reason) {
-				t.Errorf("got %v, want a loss with %q", err, tc.reason)
+				t.Errorf("Do = %v, want a lock-lost error containing %q", err, tc.reason)
 			}
 		})
 	}
@@ -204,7 +204,7 @@ func TestDoWaitsForAgentRestartButNotForOutage(t *testing.T) {
 			began := time.Now()
 			err := c.Do(t.Context(), "demo", api.LockOptions{}, doNothing)
 			if !errors.Is(err, wantErr) || time.Since(began) != after {
-				t.Errorf("%s: got %v after %v, want %v after %v", situation, err, time.Since(began), wantErr, after)
+				t.Errorf("%s: Do = %v after %v, want %v after %v", situation, err, time.Since(began), wantErr, after)
 			}
 		}
 		s.down.Store(true)
@@ -260,7 +260,7 @@ func TestDoUsesOwnConnectionSoCancellationCannotBreakOtherCalls(t *testing.T) {
 			return
 		case http.MethodPost:
 			if r.RemoteAddr == shared.Load() {
-				t.Error("Do used the shared connection, want one of its own")
+				t.Error("Do used the shared connection, want a dedicated connection")
 			}
 			_, _ = io.Copy(io.Discard, r.Body)
 			cancel()
@@ -282,7 +282,7 @@ func TestDoReturnsJobErrorUnwrapped(t *testing.T) {
 	withLeaseServer(t, func(t *testing.T, _ *leaseServer, c *api.Client) {
 		err := c.Do(t.Context(), "demo", api.LockOptions{}, func(context.Context, uint64) error { return io.EOF })
 		if err != io.EOF {
-			t.Errorf("got %#v, want io.EOF itself", err)
+			t.Errorf("Do = %#v, want the job's io.EOF unwrapped", err)
 		}
 	})
 }

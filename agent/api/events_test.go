@@ -49,7 +49,7 @@ func TestEventsDecode(t *testing.T) {
 			}
 		}
 		if s := strings.Join(got, " "); s != tt.want {
-			t.Errorf("stream %d: got %q, want %q", i, s, tt.want)
+			t.Errorf("stream %d: decoded events = %q, want %q", i, s, tt.want)
 		}
 	}
 }
@@ -81,11 +81,11 @@ func FuzzEventsDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, stream string) {
 		want := decode(strings.NewReader(stream))
 		if got := decode(iotest.OneByteReader(strings.NewReader(stream))); !slices.Equal(got, want) {
-			t.Errorf("%q byte by byte: got %q, want %q", stream, got, want)
+			t.Errorf("decoding %q byte by byte = %q, want %q", stream, got, want)
 		}
 		const first = "data: {\"seq\":7,\"text\":\"first\"}\n\n"
 		if got := decode(strings.NewReader(first + stream)); len(got) == 0 || !slices.Equal(got[1:], want) {
-			t.Errorf("%q after another event: got %q, want that and %q", stream, got, want)
+			t.Errorf("decoding %q after a first event = %q, want the first event and then %q", stream, got, want)
 		}
 	})
 }

@@ -71,7 +71,7 @@ func TestFollowServiceMergesIncrementalChanges(t *testing.T) {
 			}
 			wrongSince := !old && g.Since != answers[n-1].Since
 			if strings.Join(got, " ") != want[n-1] || wrongSince {
-				t.Errorf("old %v, read %d: got %q since %d, want %q", old, n, got, g.Since, want[n-1])
+				t.Errorf("old agent=%v, read %d: FollowService yielded %q (Since = %d), want %q", old, n, got, g.Since, want[n-1])
 			}
 			if n == len(answers) {
 				break

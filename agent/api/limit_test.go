@@ -21,19 +21,19 @@ func TestDoStopsRenewingLockAfterAtMostElapses(t *testing.T) {
 			extended := time.Now()
 			<-ctx.Done()
 			if took := time.Since(extended); took != time.Minute || !isLockLost(context.Cause(ctx)) {
-				t.Errorf("the context ended with %v at %v after the last Extend, want a loss at 1m", context.Cause(ctx), took)
+				t.Errorf("the job's context ended with %v, %v after the last Extend; want a lock-lost error after 1m", context.Cause(ctx), took)
 			}
 			time.Sleep(10 * time.Second) // the server counts even a cancelled renewal
 			s.renewals.Store(0)
 			api.Extend(ctx)
 			time.Sleep(time.Hour)
 			if s.renewals.Load() != 0 || len(s.releases) != 0 {
-				t.Errorf("after the limit: %d renewals and %d releases, want none", s.renewals.Load(), len(s.releases))
+				t.Errorf("after AtMost elapsed, Do sent %d renewals and %d releases, want none", s.renewals.Load(), len(s.releases))
 			}
 			return nil
 		})
 		if !isLockLost(err) || !strings.Contains(err.Error(), "AtMost (1m0s)") || len(s.releases) != 1 {
-			t.Errorf("Do = %v with %d releases, want a loss that names the limit, and one release", err, len(s.releases))
+			t.Errorf("Do = %v after %d release requests, want a lock-lost error that names the time limit, and 1 request", err, len(s.releases))
 		}
 	})
 }
@@ -51,7 +51,7 @@ func TestExtendInNestedDoResetsOnlyTheInnermostAtMostLimit(t *testing.T) {
 				})
 			})
 			if isLockLost(err) != wantOuterLost {
-				t.Errorf("with an inner limit of %v, the outer Do = %v; want a loss: %v", innerLimit, err, wantOuterLost)
+				t.Errorf("inner AtMost=%v: outer Do = %v; want a lock-lost error: %v", innerLimit, err, wantOuterLost)
 			}
 		})
 	}

@@ -194,7 +194,7 @@ func TestTokenGoesOnlyToTheAgent(t *testing.T) {
 				t.Fatalf("the server got the token: %v, want %v; error: %v", got, c.want, err)
 			}
 			if fix := api.EnvAgentUser + "=" + nameOf(t, c.server.owner); err != nil && !(errors.As(err, new(*api.UnreachableError)) && strings.Contains(err.Error(), fix)) {
-				t.Errorf("got %v, want an *UnreachableError with %s", err, fix)
+				t.Errorf("error = %v, want an *UnreachableError containing %s", err, fix)
 			}
 		})
 	}

@@ -66,7 +66,7 @@ func TestFirstCallWaitsForARestartingAgent(t *testing.T) {
 				err = c.Do(t.Context(), "demo", api.LockOptions{Wait: tc.wait}, doNothing)
 			}
 			if !errors.Is(err, wantErr) || time.Since(began) != tc.want {
-				t.Errorf("%s: got %v after %v, want %v after %v", name, err, time.Since(began), wantErr, tc.want)
+				t.Errorf("%s: the first call returned %v after %v, want %v after %v", name, err, time.Since(began), wantErr, tc.want)
 			}
 		})
 	}

@@ -59,7 +59,7 @@ func TestSocketInAnotherUsersDirectoryIsIgnored(t *testing.T) {
 				}))
 				_, _ = c.Live(t.Context())
 				if dialled != tt.trusted {
-					t.Errorf("%s: dialled %v, want %v", name, dialled, tt.trusted)
+					t.Errorf("%s: client dialled the socket = %v, want %v", name, dialled, tt.trusted)
 				}
 			}
 			if listed := slices.Contains(api.SocketDirs(), filepath.Join(parent, "peer")); listed != tt.trusted {
@@ -93,6 +93,6 @@ func TestLocalClientFollowsTheSocketHeader(t *testing.T) {
 	}
 	defer c.Close()
 	if got, err := c.Raw(t.Context(), http.MethodPut, "/v1/drain", nil, nil); err != nil || string(got) != `"`+api.DefaultAddr+`"` {
-		t.Errorf("got %s, %v, want the socket's answer to a request for %s", got, err, api.DefaultAddr)
+		t.Errorf("PUT /v1/drain = %s, %v; want the socket's server to echo the host %s", got, err, api.DefaultAddr)
 	}
 }

@@ -25,7 +25,7 @@ func TestUnreachableErrorAdviceDiffersForLocalAndRemoteAgents(t *testing.T) {
 	} {
 		err := &api.UnreachableError{Addr: tt.addr, Err: tt.err}
 		if _, fix := err.Explain(); !strings.Contains(fix, tt.want) {
-			t.Errorf("%s: got %q, want %q", tt.addr, fix, tt.want)
+			t.Errorf("%s: suggested fix = %q, want it to contain %q", tt.addr, fix, tt.want)
 		}
 	}
 }

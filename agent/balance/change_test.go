@@ -105,7 +105,7 @@ func BenchmarkChange(b *testing.B) {
 				index := t.toggleHealth(n / 2)
 				v := <-views
 				if v.Index != index {
-					b.Fatalf("view %d, want %d", v.Index, index)
+					b.Fatalf("view index = %d, want %d", v.Index, index)
 				}
 			}
 		})

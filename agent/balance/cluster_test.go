@@ -271,7 +271,7 @@ func TestSubsetsSpreadHostsEvenly(t *testing.T) {
 		all = all[:7]
 		w.Sleep(2 * time.Second)
 		if got := used(); got["p7"] != 0 {
-			w.Errorf("p7 is gone, and %d hosts use it", got["p7"])
+			w.Errorf("%d hosts still use p7 after it is gone, want 0", got["p7"])
 		}
 	})
 }
@@ -321,7 +321,7 @@ func TestSubsetPrefersHealthyHomeZoneInstances(t *testing.T) {
 		for k := 1; k <= 2; k++ {
 			count, away := used(k, selector.RoundRobin)
 			if away != 0 || count["p9"] != 0 {
-				w.Errorf("subsets of %d: %d picks outside the home zone and %d of the instance with a warning, want none", k, away, count["p9"])
+				w.Errorf("subset size %d: %d selections went outside the home zone and %d to the instance with a health warning, want 0 each", k, away, count["p9"])
 			}
 			for name, n := range count {
 				if n > k+1 {

@@ -103,7 +103,7 @@ func TestConnectionTimesOutOnDeadHostButNotSlowOne(t *testing.T) {
 			_, err := f.send(req)
 			t.Logf("%s: %v after %v", c.name, err, time.Since(began))
 			if !errors.Is(err, c.want) {
-				t.Errorf("%s: got %v, want %v", c.name, err, c.want)
+				t.Errorf("%s: request error = %v, want %v", c.name, err, c.want)
 			}
 		})
 	}

@@ -35,7 +35,7 @@ func TestHedge(t *testing.T) {
 		tooSlow := c.hedge && got.P99 > c.p99
 		tooFast := !c.hedge && got.P99 < c.p99
 		if got.Tries > c.tries || tooSlow || tooFast {
-			t.Errorf("load %v, hedge %v: got %+v, want p99 %v and %v tries", c.load, c.hedge, got, c.p99, c.tries)
+			t.Errorf("load=%v, hedge=%v: result = %+v, want p99 bounded by %v (maximum with hedging, minimum without) and at most %v attempts per request", c.load, c.hedge, got, c.p99, c.tries)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestHedgedRequests(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		if s := f.standing("a"); s.Strikes != 1 || s.Load != 0 {
-			t.Errorf("hung peer = %+v, want 1 strike and no load", s)
+			t.Errorf("hung peer = %+v, want 1 recorded failure (Strikes) and no load", s)
 		}
 		f.checkNoLeaks()
 	})
@@ -120,7 +120,7 @@ func TestHedgedRequests(t *testing.T) {
 			t.Errorf("GET = %v, want context.DeadlineExceeded", err)
 		}
 		if s := f.standing("a"); s.Strikes != 1 {
-			t.Errorf("peer after the deadline = %+v, want 1 strike", s)
+			t.Errorf("peer after the deadline = %+v, want 1 recorded failure (Strikes)", s)
 		}
 		f.checkNoLeaks()
 	})
@@ -131,7 +131,7 @@ func TestHedgedRequests(t *testing.T) {
 		synctest.Wait()
 		time.AfterFunc(time.Millisecond, func() { f.set(f.all()[0], broken) }) // in time for the hedge
 		if body, err := f.get(); err != nil || !strings.HasPrefix(body, "200") || f.standing("y").Strikes != 1 {
-			t.Errorf("GET = %q, %v with peer y at %+v; want 200 and 1 strike for y", body, err, f.standing("y"))
+			t.Errorf("GET = %q, %v, and peer y = %+v; want 200 and 1 recorded failure (Strikes) for y", body, err, f.standing("y"))
 		}
 		f.checkNoLeaks()
 	})

@@ -84,7 +84,7 @@ func TestInFlightRequestsAbortOnlyIfHostIsDown(t *testing.T) {
 						took := time.Since(began)
 						gaveUpLate := c.want != "by a" && took > 4*time.Second
 						if !strings.HasSuffix(got, c.want) || gaveUpLate {
-							t.Errorf("got %q after %v, want %q", got, took, c.want)
+							t.Errorf("the request returned %q after %v, want the suffix %q (within 4s if aborted)", got, took, c.want)
 						}
 					})
 				}

@@ -40,12 +40,12 @@ func TestTransportReportsFailuresAndLatency(t *testing.T) {
 			}
 		}
 		if broken != 1 {
-			t.Errorf("%d responses were cut off, want only 1 before that peer cools down", broken)
+			t.Errorf("%d responses were truncated, want only 1 before the failing peer is avoided", broken)
 		}
 		for name, cools := range map[string]bool{"a": false, "b": true, "c": true, "d": false} {
 			s := f.standing(name)
 			if (s.Strikes == 1) != cools || (s.Tier == selector.Cooling) != cools {
-				t.Errorf("peer %s = %+v, want one strike and a cool-down: %v", name, s, cools)
+				t.Errorf("peer %s = %+v; want it cooling down after 1 recorded failure: %v", name, s, cools)
 			}
 			if !cools && s.Latency != 40*time.Millisecond {
 				t.Errorf("peer %s: latency %v, want 40ms", name, s.Latency)
@@ -178,7 +178,7 @@ func TestTryTimeoutLimitsHungPeerButNotSlowBody(t *testing.T) {
 			}
 		}
 		if f.standing("a").Strikes == 0 {
-			t.Error("the hung peer has no strikes, want at least 1")
+			t.Error("the hung peer has no recorded failures, want at least 1")
 		}
 		hits := strings.Join(f.takeHits(), ",")
 		if strings.Count(hits, "a GET") > 2 {
@@ -198,12 +198,12 @@ func TestPostIsRetriedAfterDialTimeout(t *testing.T) {
 		for range 2 {
 			body := io.NopCloser(strings.NewReader("body"))
 			if got, err := f.send(request("POST", body)); err != nil || got != "200 by b" {
-				t.Errorf("POST = %q, %v; want 200 by b", got, err)
+				t.Errorf("POST = %q, %v; want 200 from peer b", got, err)
 			}
 		}
 		expect(t, "requests received", strings.Join(f.takeHits(), ","), "b POST body,b POST body")
 		if f.standing("a").Strikes != 1 {
-			t.Errorf("unreachable peer a = %+v, want 1 strike", f.standing("a"))
+			t.Errorf("unreachable peer a = %+v, want 1 recorded failure (Strikes)", f.standing("a"))
 		}
 	})
 }

@@ -44,10 +44,10 @@ func TestWatchAndAgentAgreeOnKeyOwner(t *testing.T) {
 				next, agentErr := nodes[2].Client().Next(w.Context(), api.NextQuery{Service: "mail", Policy: api.PolicyOwner, Key: key})
 				if want[i] == '-' {
 					if !errors.Is(err, balance.ErrNoOwner) || agentErr == nil {
-						w.Errorf("%s: shard %d: got %v, %v; the agent: %v; want a no-owner error from both", what, i, p, err, agentErr)
+						w.Errorf("%s: shard %d: the client selected %v, %v, and the agent returned %v; want a no-owner error from both", what, i, p, err, agentErr)
 					}
 				} else if err != nil || agentErr != nil || p.Name != nodes[want[i]-'0'].Name || p.Port != next.Peers[0].Port {
-					w.Errorf("%s: shard %d: got %+v, %v; the agent: %+v, %v; want both to select the owner", what, i, p, err, next, agentErr)
+					w.Errorf("%s: shard %d: the client selected %+v, %v, and the agent %+v, %v; want both to select the owner", what, i, p, err, next, agentErr)
 				}
 			}
 		}

@@ -117,7 +117,7 @@ func TestRequestTriesEachPeerAtMostOnce(t *testing.T) {
 	bubble(t, "the only one is unwell", func(t *testing.T) {
 		f := newTestService(t, nil, answer(503))
 		if body, err := f.get(); err != nil || body != "503 by a" {
-			t.Errorf("GET = %q, %v; want 503 by a", body, err)
+			t.Errorf("GET = %q, %v; want 503 from peer a", body, err)
 		}
 		f.checkNoLeaks()
 	})
@@ -126,7 +126,7 @@ func TestRequestTriesEachPeerAtMostOnce(t *testing.T) {
 		f.tr.Key = func(*http.Request) string { return "" }
 		for range 4 {
 			if body, err := f.get(); err == nil && body != "503 by a" {
-				t.Errorf("GET = %q, want 503 by a", body)
+				t.Errorf("GET = %q, want 503 from peer a", body)
 			}
 		}
 		f.checkNoLeaks()
@@ -160,7 +160,7 @@ func TestKeyMovesToAnotherPeerOnlyAfterRetryableStatus(t *testing.T) {
 				t.Fatal(err)
 			}
 			if moved := p.Name != "a"; moved != c.moves {
-				t.Errorf("the key is at %s after the requests %q, want moved from a: %v", p.Name, f.takeHits(), c.moves)
+				t.Errorf("the key maps to peer %s after the requests %q; want a peer other than a: %v", p.Name, f.takeHits(), c.moves)
 			}
 			f.checkNoLeaks()
 		})
@@ -188,11 +188,11 @@ func TestRetryStatusOptionSelectsWhichResponsesAreRetried(t *testing.T) {
 				t.Error(err)
 			}
 			if got := len(f.takeHits()); got != c.want {
-				t.Errorf("%d peers were asked, want %d", got, c.want)
+				t.Errorf("the request was sent to %d peers, want %d", got, c.want)
 			}
 			strikes := f.standing("a").Strikes + f.standing("b").Strikes
 			if blamed := strikes > 0; blamed != c.blamed {
-				t.Errorf("strikes = %d, want any: %v", strikes, c.blamed)
+				t.Errorf("recorded peer failures = %d; want more than 0: %v", strikes, c.blamed)
 			}
 			f.checkNoLeaks()
 		})

@@ -127,13 +127,13 @@ func TestInvalidRequestIsNotRetriedOrBlamedOnPeer(t *testing.T) {
 		for name, req := range map[string]*http.Request{"a header": bad, "a body": torn, "a body with GetBody": again} {
 			var tried *balance.TriedError
 			if _, err := f.send(req); !errors.As(err, &tried) || len(tried.Tries) != 1 {
-				t.Errorf("%s that is invalid: got %v, want a *TriedError with 1 attempt", name, err)
+				t.Errorf("request with an invalid %s: error = %v, want a *TriedError with 1 attempt", name, err)
 			}
 		}
 		synctest.Wait()
 		for _, s := range f.web.Explain(selector.Want{}) {
 			if s.Strikes != 0 || s.Load != 0 {
-				t.Errorf("peer %s = %+v, want no strikes and no load", s.ID, s)
+				t.Errorf("peer %s = %+v, want no recorded failures and no load", s.ID, s)
 			}
 		}
 	})
@@ -163,7 +163,7 @@ func TestRequestWithoutPeersFailsUnlessWaitIsSet(t *testing.T) {
 		time.AfterFunc(5*time.Second, func() { f.set(a) })
 		began = time.Now()
 		if body, err := f.get(); err != nil || body != "200 by a" || time.Since(began) != 5*time.Second {
-			t.Errorf("GET with Wait = %q, %v after %v; want 200 by a after 5s", body, err, time.Since(began))
+			t.Errorf("GET with Wait = %q, %v after %v; want 200 from peer a after 5s", body, err, time.Since(began))
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

@@ -61,7 +61,7 @@ func TestOneUnhealthyInstanceBarelyAffectsLatency(t *testing.T) {
 	} {
 		got := simulate(t, selector.Fastest, f)
 		if float64(got.P99) > 1.15*float64(base.P99) || got.Failed > 0.001 || got.Tries > 1.02 || got.Spread > 1.2 {
-			t.Errorf("%s: got %+v, want about %+v", f.Name, got, base)
+			t.Errorf("%s: simulation result = %+v, want close to the baseline %+v", f.Name, got, base)
 		}
 	}
 	if got := simulate(t, selector.RoundRobin, late); got.P99 < 200*time.Millisecond {

@@ -326,7 +326,7 @@ func TestCloseInterruptsReadAndUnblocksWaiters(t *testing.T) {
 			t.Errorf("Close took %v, want no delay", d)
 		}
 		if p, err := w.Next(); err != nil || p.Name != "a" {
-			t.Errorf("Next after Close = %v, %v; want a from the last view", p, err)
+			t.Errorf("Next after Close = %v, %v; want peer a from the last view", p, err)
 		}
 		a.down()
 		w = a.watch(nil)

@@ -101,7 +101,7 @@ func checkAssign(t *testing.T, seed uint64, shards, hosts int) {
 			}
 		}
 		if want := f.fewestMoves(); len(moving) != want {
-			t.Fatalf("seed %d, step %d: %d moves, want %d", seed, step, len(moving), want)
+			t.Fatalf("seed %d, step %d: Assign moved %d shards, want the minimum of %d", seed, step, len(moving), want)
 		}
 		rng.Shuffle(len(moving), func(i, j int) { moving[i], moving[j] = moving[j], moving[i] })
 		for i, s := range moving {
@@ -113,7 +113,7 @@ func checkAssign(t *testing.T, seed uint64, shards, hosts int) {
 			}
 		}
 		if n := f.fewestMoves(); n != 0 {
-			t.Fatalf("seed %d, step %d: the counts are uneven by %d shards", seed, step, n)
+			t.Fatalf("seed %d, step %d: the shard counts per owner are uneven by %d shards", seed, step, n)
 		}
 	}
 }

@@ -23,12 +23,12 @@ func TestEachOverloadIsLoggedOnce(t *testing.T) {
 			}
 			for _, c := range l.Counts() {
 				if c.Recent != (c.Limit == Connections) {
-					t.Errorf("count during the overload: %+v, want Recent only for connections", c)
+					t.Errorf("limit counter during the overload = %+v, want Recent set only for the connection limit", c)
 				}
 			}
 			time.Sleep(quietPeriod)
 			if c := l.Counts()[0]; c.Recent || c.Total != uint64(10*overload) {
-				t.Errorf("count after the overload: %+v, want it not recent and 10 per overload", c)
+				t.Errorf("limit counter after the overload = %+v, want Recent false and a Total of 10 per overload", c)
 			}
 		}
 	})

@@ -32,7 +32,7 @@ func TestOneUserCannotTakeAllSlots(t *testing.T) {
 		p.Release(User{UID: 0, IsOperator: true})
 	}
 	if p.CanAcquire(User{UID: 1001}) || !p.CanAcquire(User{UID: 1002}) {
-		t.Error("with 7 slots free, want CanAcquire false for the user with 8 and true for the user with 1")
+		t.Error("with 7 slots free, CanAcquire is wrong: want false for the user holding 8 slots and true for the user holding 1")
 	}
 }
 

@@ -180,7 +180,7 @@ func TestNextDropsIneligibleInstancesImmediately(t *testing.T) {
 	w.set(cluster.Member{Name: "c", Instance: 3, State: cluster.Alive, Services: []cluster.Service{{Name: "web", Health: "critical"}}})
 	w.publish()
 	if got := turns("") + ", " + turns("web"); got != "a c, a" {
-		t.Errorf("after b is suspect and web critical on c: got %s; want a c, a", got)
+		t.Errorf("with b suspect and web critical on c: selected members, instances = %s; want a c, a", got)
 	}
 	if s := c.State(); !s.Find("web").AnyEligible() || s.Find("").EligibleCount() != 2 {
 		t.Errorf("web in rotation = %v, eligible members = %d; want true and 2", s.Find("web").AnyEligible(), s.Find("").EligibleCount())
@@ -223,7 +223,7 @@ func TestFailingZoneDoesNotOverloadLastInstance(t *testing.T) {
 			}
 		}
 		if got != want {
-			t.Errorf("%s: a got %d of 30 picks, want %d", policy, got, want)
+			t.Errorf("%s: member a was selected in %d of 30 calls, want %d", policy, got, want)
 		}
 	}
 }
@@ -257,7 +257,7 @@ func BenchmarkChange(b *testing.B) {
 				v.Members[n/2].Index = index
 				w.view = &v
 				if s := c.State(); s.Index != index {
-					b.Fatalf("index %d, want %d", s.Index, index)
+					b.Fatalf("State().Index = %d, want %d", s.Index, index)
 				}
 			}
 		})
@@ -292,7 +292,7 @@ func TestSelectionStaysEvenWhenMembersAreExcluded(t *testing.T) {
 	}
 	for _, x := range n.Explain {
 		if want := float64(got[x.Name]) / 24; x.Share != want {
-			t.Errorf("%s: a share of %v, want %v", x.Name, x.Share, want)
+			t.Errorf("member %s: traffic share in Explain = %v, want %v", x.Name, x.Share, want)
 		}
 	}
 }

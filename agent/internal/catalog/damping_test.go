@@ -54,7 +54,7 @@ func TestFlapDampedHostIsSelectedOnlyAsLastResort(t *testing.T) {
 			names = append(names, p.Name)
 		}
 		if got := strings.Join(names, " "); got != tt.want {
-			t.Errorf("%+v: got %q, %v, want %q", tt.q, got, err, tt.want)
+			t.Errorf("Next(%+v) selected %q, %v; want %q", tt.q, got, err, tt.want)
 		}
 	}
 }
@@ -91,7 +91,7 @@ func TestSuspectHostFindsItsOwnShard(t *testing.T) {
 		c := w.catalog()
 		next, err := c.Next(api.NextQuery{Service: "work", Key: key})
 		if err != nil || next.Policy != api.PolicyOwner || next.Peers[0].Name != "a" {
-			t.Errorf("b is %s: got %+v, %v, want a as the owner", other, next, err)
+			t.Errorf("with member b %s: got %+v, %v; want member a as the shard owner", other, next, err)
 		}
 		if listed := reread(t, c, "work", api.ServiceGroup{}).Instances[0]; !listed.Eligible || listed.Damped {
 			t.Errorf("b is %s: listed instance = %+v, want it eligible and not damped", other, listed)

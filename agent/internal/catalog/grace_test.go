@@ -108,7 +108,7 @@ func TestGrace(t *testing.T) {
 					got = next.Peers[0].Tier
 				}
 				if got != want {
-					t.Errorf("got the tier %q, want %q", got, want)
+					t.Errorf("tier of the instance selected by Next = %q, want %q", got, want)
 				}
 				marked := slices.ContainsFunc(list.Instances, func(i api.ServiceInstance) bool {
 					return i.AgentRestarting && i.Damped && i.Eligible && i.State == api.State(m.State)

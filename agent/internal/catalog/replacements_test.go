@@ -42,7 +42,7 @@ func TestReplacementsListsOnlyHealthyInstancesWithMatchingTags(t *testing.T) {
 		w.set(other)
 		w.publish()
 		if got := c.Replacements(web); len(got) != tt.want {
-			t.Errorf("%s: got %v, want %d", name, got, tt.want)
+			t.Errorf("%s: Replacements = %v, want %d instances", name, got, tt.want)
 		}
 	}
 }
@@ -57,7 +57,7 @@ func TestPassingInstanceIsPreferredToWarningAfterBothAgentsStop(t *testing.T) {
 		w.publish()
 		for range 4 {
 			if got, err := c.Next(api.NextQuery{Service: "web"}); err != nil || got.Peers[0].Name != "c" {
-				t.Errorf("%s: got %v, %v, want c", state, got.Peers, err)
+				t.Errorf("members are %s: Next = %v, %v; want the passing instance on c", state, got.Peers, err)
 			}
 		}
 	}

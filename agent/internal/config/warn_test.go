@@ -76,7 +76,7 @@ func TestSuspiciousValueWarnsOnceAndIsApplied(t *testing.T) {
 	} {
 		_, values, warnings, err := c.in.load(t)
 		if err != nil || values != c.values || len(warnings) != 1 || !strings.Contains(warnings[0], c.warning) || strings.Contains(warnings[0], "SECRET") {
-			t.Errorf("%+v:\ngot %q with %q, %v\nwant %q with %q", c.in, values, warnings, err, c.values, c.warning)
+			t.Errorf("load(%+v):\ngot values %q, warnings %q, error %v\nwant values %q and one warning containing %q", c.in, values, warnings, err, c.values, c.warning)
 		}
 	}
 }

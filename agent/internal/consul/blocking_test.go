@@ -68,20 +68,20 @@ func TestBlockingQueryReturnsOnChangeOrTimeout(t *testing.T) {
 		for wait, want := range map[string]time.Duration{"": 5 * time.Minute, "&wait=10s": 10 * time.Second, "&wait=300000ms": 5 * time.Minute, "&wait=1h": 10 * time.Minute, "&wait=0s": 5 * time.Minute} {
 			r, d := took(first.withIndex(path) + wait)
 			if r.index != first.index || r.body != first.body || d < want || d > want+want/16+time.Second {
-				t.Errorf("%q: index %d, was %d, after %v; want an unchanged result after about %v", wait, r.index, first.index, d, want)
+				t.Errorf("query %q returned index %d (previously %d) after %v, want an unchanged result after about %v", wait, r.index, first.index, d, want)
 			}
 		}
 		// An older or zero index returns immediately.
 		for _, i := range []uint64{1, first.index - 1, 0} {
 			if r, d := took(fmt.Sprintf("%s&index=%d&wait=1m", path, i)); d != 0 || r.index != first.index {
-				t.Errorf("query with the old index %d returned index %d after %v, want the current one immediately", i, r.index, d)
+				t.Errorf("query with the old index %d returned index %d after %v, want the current index immediately", i, r.index, d)
 			}
 		}
 		// A read with a higher index, such as one from another agent, blocks for one second or
 		// until the next change.
 		ahead := fmt.Sprintf("%s&index=%d&wait=1m", path, first.index+1000)
 		if r, d := took(ahead); d != time.Second || r.index != first.index {
-			t.Errorf("query with a future index returned index %d after %v, want the current one after 1s", r.index, d)
+			t.Errorf("query with a future index returned index %d after %v, want the current index after 1s", r.index, d)
 		}
 		time.AfterFunc(time.Millisecond, func() { f.set("web", f.instanceOn(2, nil)) })
 		if r, d := took(ahead); d != time.Millisecond || r.body == first.body {
@@ -97,7 +97,7 @@ func TestBlockingQueryReturnsOnChangeOrTimeout(t *testing.T) {
 		}()
 		second, d := took(first.withIndex(path) + "&wait=1m")
 		if second.index <= first.index || d != 2*time.Second {
-			t.Errorf("a change: index %d, was %d, after %v; want a higher index after 2s", second.index, first.index, d)
+			t.Errorf("query blocked until a change returned index %d (previously %d) after %v, want a higher index after 2s", second.index, first.index, d)
 		}
 		// A client can wait for a service that does not exist yet.
 		none := get(t, h, "health/service/cache?x")
@@ -108,7 +108,7 @@ func TestBlockingQueryReturnsOnChangeOrTimeout(t *testing.T) {
 			f.set("cache", f.instanceOn(1, nil))
 		}()
 		if r, d := took(none.withIndex("health/service/cache?x")); r.index <= none.index || d != 2*time.Second || none.body != "[]\n" {
-			t.Errorf("new service cache: index %d, was %d, after %v; want a higher index after 2s", r.index, none.index, d)
+			t.Errorf("query for the new service \"cache\" returned index %d (previously %d) after %v, want a higher index after 2s", r.index, none.index, d)
 		}
 		// The read returns when its context ends, as on shutdown or disconnect.
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
@@ -134,7 +134,7 @@ func TestBlockedReadersShareOneResponse(t *testing.T) {
 		for range 1000 {
 			wg.Go(func() {
 				if r := get(t, h, first.withIndex(path)); r.status != 200 || r.index <= first.index {
-					t.Errorf("blocking read: got %d, index %d, was %d; want 200 and a higher index", r.status, r.index, first.index)
+					t.Errorf("blocking read returned status %d and index %d (previously %d), want 200 and a higher index", r.status, r.index, first.index)
 				}
 			})
 			synctest.Wait()
@@ -149,7 +149,7 @@ func TestBlockedReadersShareOneResponse(t *testing.T) {
 		f.set("web", f.instanceOn(0, nil), f.instanceOn(1, nil))
 		wg.Wait()
 		if f.reads > 2 {
-			t.Errorf("one change was read %d times for 1,000 readers, want at most 2", f.reads)
+			t.Errorf("the catalog was read %d times to serve one change to 1,000 clients, want at most 2", f.reads)
 		}
 	})
 }

@@ -156,7 +156,7 @@ func TestNearParameterSortsByRTT(t *testing.T) {
 			got = append(got, s[:1])
 		}
 		if g := strings.Join(got, " "); g != want {
-			t.Errorf("%s: got %s, want %s", path, g, want)
+			t.Errorf("GET %s: node order = %s, want %s", path, g, want)
 		}
 	}
 }
@@ -209,7 +209,7 @@ func TestInvalidOrUnsupportedRequestsAreRejected(t *testing.T) {
 	} {
 		r := get(t, h, path)
 		if got := fmt.Sprint(r.status, " ", r.body); !strings.HasPrefix(got, want) || r.header.Get("X-Consul-Index") != "" {
-			t.Errorf("%s: got %s, want %s", path, got, want)
+			t.Errorf("GET %s = %s, want the prefix %s and no X-Consul-Index header", path, got, want)
 		}
 	}
 	for _, path := range []string{"/v1/catalog/nodes", "/v1/agent/service/web"} {
@@ -251,7 +251,7 @@ func TestFilterAppliesToResponseFields(t *testing.T) {
 		var got []map[string]any
 		r := get(t, h, tt.path+"?filter="+url.QueryEscape(tt.filter))
 		if err := json.Unmarshal([]byte(r.body), &got); err != nil || len(got) != 1 || !strings.Contains(r.body, `":"`+tt.want+`"`) {
-			t.Errorf("%s %s: %d %s, want one of %s", tt.path, tt.filter, r.status, r.body, tt.want)
+			t.Errorf("GET %s with filter %s = %d %s, want a single result containing %s", tt.path, tt.filter, r.status, r.body, tt.want)
 		}
 	}
 	for _, tt := range []struct{ path, filter, want string }{
@@ -262,7 +262,7 @@ func TestFilterAppliesToResponseFields(t *testing.T) {
 		{"agent/checks", `Status == critical`, `{}`},
 	} {
 		if r := get(t, h, tt.path+"?filter="+url.QueryEscape(tt.filter)); !strings.HasSuffix(r.body, tt.want+"\n") {
-			t.Errorf("%s %s: %d %s, want %s", tt.path, tt.filter, r.status, r.body, tt.want)
+			t.Errorf("GET %s with filter %s = %d %s, want the suffix %s", tt.path, tt.filter, r.status, r.body, tt.want)
 		}
 	}
 }
@@ -283,7 +283,7 @@ func TestDuplicateNodeNameResolvesToHealthyNode(t *testing.T) {
 		{"agent/services", "mine", "other"},
 	} {
 		if got := get(t, h, tt.path).body; !strings.Contains(got, tt.want) || strings.Contains(got, tt.not) {
-			t.Errorf("%s: got %s, want %s and not %s", tt.path, got, tt.want, tt.not)
+			t.Errorf("GET %s = %s, want it to contain %s and not %s", tt.path, got, tt.want, tt.not)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestWrongTypeErrorNamesTheKey(t *testing.T) {
 	} {
 		_, _, err := ServiceFromFile(map[string]any{"name": "web", tt.key: tt.value})
 		if err == nil || !strings.HasPrefix(err.Error(), tt.want) {
-			t.Errorf("%s %v: got %v, want %s", tt.key, tt.value, err, tt.want)
+			t.Errorf("ServiceFromFile with %s=%v: error = %v, want the prefix %s", tt.key, tt.value, err, tt.want)
 		}
 	}
 }

@@ -97,6 +97,6 @@ func TestResponseIsNotRebuiltIfClusterChangesMidRequest(t *testing.T) {
 		}
 	}}, unlimitedWaiting)
 	if r := get(t, h, "catalog/nodes"); r.status != http.StatusOK || reads != 1 {
-		t.Errorf("got %d after %d reads, want 200 after one", r.status, reads)
+		t.Errorf("GET catalog/nodes returned status %d after reading the catalog %d times, want 200 and 1 read", r.status, reads)
 	}
 }

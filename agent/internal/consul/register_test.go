@@ -171,7 +171,7 @@ func TestRemoteWriteRequiresOperatorOrInsecureMode(t *testing.T) {
 		r.RemoteAddr = tt.from
 		consul.New(newFakeSource(), consul.WriteHandler{Registry: newTestHost(t).Registry, Insecure: tt.insecure}, unlimitedWaiting).Handler.ServeHTTP(w, r)
 		if w.Code != tt.want {
-			t.Errorf("%+v: got %d %s, want %d", tt, w.Code, w.Body, tt.want)
+			t.Errorf("%+v: PUT service/register = %d %s, want status %d", tt, w.Code, w.Body, tt.want)
 		}
 	}
 }

@@ -380,13 +380,13 @@ func TestOversizedResponseIsTruncatedConsistently(t *testing.T) {
 				opt := m.IsEdns0()
 				optNotLast := opt != nil && m.Extra[len(m.Extra)-1] != mdns.RR(opt)
 				if (opt != nil) != (c.edns > 0) || optNotLast {
-					t.Errorf("%+v: EDNS0 in the answer: %v, want it to be last", c, opt)
+					t.Errorf("%+v: EDNS0 record = %v, want it present only if the query used EDNS0, as the last record", c, opt)
 				}
 				var now []string
 				for _, rr := range m.Answer {
 					now = append(now, rr.String())
 					if srv, ok := rr.(*mdns.SRV); ok && srv.Weight != 256 && srv.Target != "host-0.node.peer." {
-						t.Errorf("%+v: weight %d of %s, want half of host-0's, even if that is cut", c, srv.Weight, srv.Target)
+						t.Errorf("%+v: SRV weight = %d for %s, want 256 (half of host-0's, even if truncation drops host-0)", c, srv.Weight, srv.Target)
 					}
 				}
 				slices.Sort(now)
@@ -451,7 +451,7 @@ func TestEachInstanceComesFirstEquallyOften(t *testing.T) {
 		}
 		for _, target := range all[:c.v4] {
 			if n := first[target.Addr]; n < each-slack || n > each+slack {
-				t.Errorf("%+v: %s is first %d times, want %d ± %d", c, target.Addr, n, each, slack)
+				t.Errorf("%+v: %s was the first record in %d responses, want %d ± %d", c, target.Addr, n, each, slack)
 			}
 		}
 	}

@@ -22,7 +22,7 @@ func TestTruncatedResponsesAreCached(t *testing.T) {
 			expect := func(when string, builds int64) {
 				t.Helper()
 				if got := roundTrip(t, s, query, true).String(); got != first || source.turn.Load() != builds {
-					t.Errorf("%s: built %d times, want %d; got\n%s\nwant\n%s", when, source.turn.Load(), builds, got, first)
+					t.Errorf("%s: the response was built %d times, want %d; response:\n%s\nwant\n%s", when, source.turn.Load(), builds, got, first)
 				}
 			}
 			expect("again", 1)

@@ -17,7 +17,7 @@ func TestDescribeKeysSummarizesRedisKeysAndSuggestsAFix(t *testing.T) {
 		{lockclient.KeyCount{Fences: 9, PermanentFences: 9, Others: 500, Partial: true}, "at least 9 keys", "a Redis of their own"},
 	} {
 		if keys, fix := describeKeys(tt.count); !strings.Contains(keys, tt.keys) || !strings.Contains(fix, tt.fix) {
-			t.Errorf("%+v: got %q and %q, want %q and %q", tt.count, keys, fix, tt.keys, tt.fix)
+			t.Errorf("describeKeys(%+v) = %q, %q; want them to contain %q and %q", tt.count, keys, fix, tt.keys, tt.fix)
 		}
 	}
 }

@@ -64,7 +64,7 @@ func TestResolverAssignsEachShardToOneClaimingMember(t *testing.T) {
 			got = append(got, fmt.Sprintf("%s.%d%v", m.Name, m.Index, ids))
 		}
 		if strings.Join(got, " ") != step.want {
-			t.Errorf("%s: got %v, want %s", step.what, got, step.want)
+			t.Errorf("%s: resolved members (NAME.INDEX[instances]) = %v, want %s", step.what, got, step.want)
 		}
 	}
 }

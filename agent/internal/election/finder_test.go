@@ -30,7 +30,7 @@ func TestFinderLimitsRedisScansAndCallerWaits(t *testing.T) {
 			t.Helper()
 			synctest.Wait()
 			if got := scans.Load(); got != want {
-				t.Errorf("%s: %d scans, want %d", when, got, want)
+				t.Errorf("%s: Redis was scanned %d times, want %d", when, got, want)
 			}
 		}
 		time.Sleep(time.Hour)

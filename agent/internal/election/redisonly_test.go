@@ -20,7 +20,7 @@ func TestFindRedisOnlySkipsElectionsWithoutCandidates(t *testing.T) {
 		"a leader":                            {[]api.Lock{roster("leads"), {Name: "x", Holder: &api.LockHolder{Node: "a"}}}, 1},
 	} {
 		if got := FindRedisOnly(c.locks, time.Now()); len(got) != c.want {
-			t.Errorf("%s: got %+v, want %d elections", name, got, c.want)
+			t.Errorf("%s: FindRedisOnly = %+v, want %d elections", name, got, c.want)
 		}
 	}
 }

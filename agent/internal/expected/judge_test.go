@@ -94,7 +94,7 @@ func TestPeriodicJobProblemsAreClassified(t *testing.T) {
 	} {
 		n := Name{Name: "x", Kind: lockclient.KindPeriodic, Runs: []runs{tt.runs}}
 		if got, text := n.judge(now); got != tt.want {
-			t.Errorf("%s: got %q (%s), want %q", name, got, text, tt.want)
+			t.Errorf("%s: judge returned the problem %q (%s), want %q", name, got, text, tt.want)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestElectionWithoutCandidatesIsReportedUnlessFinishedOrInterrupted(t *testi
 		"a later shard ran later":  {Name{Kind: lockclient.KindShard, Runs: append(slices.Clone(crashed), runs{exited("a", hour, second, 1)})}, ""},
 	} {
 		if got, text := tt.judge(now); got != tt.want {
-			t.Errorf("%s: got %q (%s), want %q", name, got, text, tt.want)
+			t.Errorf("%s: judge returned the problem %q (%s), want %q", name, got, text, tt.want)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestFailingElectionsAreDetected(t *testing.T) {
 	} {
 		n := Name{Name: "x", Kind: lockclient.KindShard, Runs: tt.locks, Roster: api.Lock{Holder: &api.LockHolder{Node: "a"}}}
 		if got, text := n.judge(now); (got == api.RunFailing) != tt.failing {
-			t.Errorf("%s: got %q (%s), want failing: %v", name, got, text, tt.failing)
+			t.Errorf("%s: judge returned the problem %q (%s); want RunFailing: %v", name, got, text, tt.failing)
 		}
 	}
 }
@@ -177,7 +177,7 @@ func TestWarningsAreBounded(t *testing.T) {
 	}
 	w := s.Warnings(status)
 	if len(w) != 12 || !strings.Contains(w[0].Fix, "`peer history --forget b`") || !strings.HasPrefix(w[10].Text, "2 more") || !strings.Contains(w[11].Text, "its limit") {
-		t.Errorf("Warnings = %+v, want 10 for names, one for 2 more, and one about the limit", w)
+		t.Errorf("Warnings = %+v, want 10 about single names, 1 that summarizes the other 2 names, and 1 about the limit", w)
 	}
 }
 
@@ -194,7 +194,7 @@ func TestRunIsClassifiedByStopCauseBeforeReasonText(t *testing.T) {
 	} {
 		tt.run.StopCause = tt.cause
 		if crashedOrHung(tt.run) != tt.crashed || recorder.Interrupted(tt.run) != tt.interrupted {
-			t.Errorf("%+v: want crashed %v, interrupted %v", tt.run, tt.crashed, tt.interrupted)
+			t.Errorf("run %+v is misclassified: want crashedOrHung = %v and Interrupted = %v", tt.run, tt.crashed, tt.interrupted)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func TestEventsStartAfterTheGivenID(t *testing.T) {
 		}
 		got, err := f.Events(t.Context(), id)
 		if err != nil || formatEvents(got) != tt.want {
-			t.Errorf("since %s: got %q, %v, want %q", tt.since, formatEvents(got), err, tt.want)
+			t.Errorf("Events since %s = %q, %v; want %q", tt.since, formatEvents(got), err, tt.want)
 		}
 		for _, e := range got {
 			if e.Instance != "now" || e.At.IsZero() {
@@ -122,7 +122,7 @@ func TestFloodOfOneEventTypeDoesNotEvictOtherTypes(t *testing.T) {
 			f.Add(api.Event{Type: cmp.Or(rare[seq+1], flood)})
 			got, _ := f.Events(t.Context(), api.EventID{Seq: seq})
 			if formatEvents(got) != fmt.Sprint(seq+1) {
-				t.Fatalf("%s: after %d, a prompt reader got %s, want only the next event", flood, seq, formatEvents(got))
+				t.Fatalf("flood of %s: Events after sequence number %d = %s, want only the next event", flood, seq, formatEvents(got))
 			}
 		}
 		all, _ := f.Events(t.Context(), api.EventID{})

@@ -13,7 +13,7 @@ func TestUserEventIDCombinesSenderAndSequenceNumber(t *testing.T) {
 	for from, want := range map[cluster.Instance]string{0: "0000000000000002.7", 1: "0000000000000001.7"} {
 		e := feed.FromClusterEvent(cluster.Event{Type: cluster.Called, Member: cluster.Member{Instance: 2}, Call: cluster.Call{From: from, Number: 7}})
 		if e.User.ID != want {
-			t.Errorf("from %v: got %s, want %s", from, e.User.ID, want)
+			t.Errorf("sender %v: user event ID = %s, want %s", from, e.User.ID, want)
 		}
 	}
 }

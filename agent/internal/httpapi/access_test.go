@@ -173,7 +173,7 @@ func TestForcedLockReleaseRequiresAnOperator(t *testing.T) {
 		}
 		resp.Body.Close()
 		if resp.StatusCode != code || resp.Header.Get("X-Peer-Socket") != "/run/peer/peer.sock" {
-			t.Errorf("%s: %d with socket %q, want %d", target, resp.StatusCode, resp.Header.Get("X-Peer-Socket"), code)
+			t.Errorf("DELETE %s: status %d, X-Peer-Socket %q; want status %d and the socket path", target, resp.StatusCode, resp.Header.Get("X-Peer-Socket"), code)
 		}
 	}
 }

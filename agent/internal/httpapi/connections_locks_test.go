@@ -40,7 +40,7 @@ func TestLockHolderStaysConnectedAtConnectionLimit(t *testing.T) {
 				resp := readResponse(t, r)
 				isLast := i == len(steps)-1
 				if resp.StatusCode != s.status || resp.Close != isLast {
-					t.Fatalf("%v: status %d, close %v; want %d, %v", s, resp.StatusCode, resp.Close, s.status, isLast)
+					t.Fatalf("step %v: status = %d, Connection: close = %v; want %d, %v", s, resp.StatusCode, resp.Close, s.status, isLast)
 				}
 				for range 300 {
 					e.dialRaw("GET /")

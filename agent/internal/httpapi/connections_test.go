@@ -82,7 +82,7 @@ func TestBlockingReadReturnsOnChangeOrTimeout(t *testing.T) {
 		}
 		for _, target := range []string{"/v1/members", "/v1/members?index=2", "/v1/members?index=9", "/v1/members?index=3&wait=0s"} {
 			if got, d := timed(target); got.code != 200 || d != 0 {
-				t.Errorf("%s: %d after %v, want an answer at once", target, got.code, d)
+				t.Errorf("GET %s = %d after %v, want 200 immediately", target, got.code, d)
 			}
 		}
 		for target, want := range map[string]time.Duration{
@@ -99,7 +99,7 @@ func TestBlockingReadReturnsOnChangeOrTimeout(t *testing.T) {
 		}
 		time.AfterFunc(4*time.Second, func() { a.emit("failed", "b failed") })
 		if got, d := timed("/v1/members?index=3&wait=1m"); d != 4*time.Second || got.header.Get("X-Peer-Index") != "4" {
-			t.Errorf("a change: index %s after %v, want 4 after 4s", got.header.Get("X-Peer-Index"), d)
+			t.Errorf("read blocked until a change returned index %s after %v, want index 4 after 4s", got.header.Get("X-Peer-Index"), d)
 		}
 		// The histogram counts only the four reads that did not block.
 		if m := e.get("/metrics").body; !strings.Contains(m, `peer_http_request_seconds_count{route="GET /v1/members"} 4`+"\n") {
@@ -158,7 +158,7 @@ func TestWaitingClientsDoNotBlockOtherRequests(t *testing.T) {
 			count[int(d.Seconds())]++
 		}
 		if count[60] != 500 || count[1] != 12 {
-			t.Errorf("seconds that reads waited: %v, want 60 for 500 of them and 1 for 12", count)
+			t.Errorf("number of reads by seconds waited = %v, want 500 reads at 60s and 12 reads at 1s", count)
 		}
 		// The stream slots are free again.
 		got := e.do(e.http, "HEAD", "/v1/events", "")
@@ -194,7 +194,7 @@ func TestBlockedReadersShareOneResponse(t *testing.T) {
 			wg.Wait()
 			a.mu.Lock()
 			if a.reads != 1 {
-				t.Errorf("%s: read %d times for 300 readers, want once", tt.target, a.reads)
+				t.Errorf("GET %s: the agent was queried %d times for 300 clients, want once", tt.target, a.reads)
 			}
 			a.mu.Unlock()
 		}
@@ -300,7 +300,7 @@ func TestBusyConnectionsDoNotDelayProbes(t *testing.T) {
 				for range 40 {
 					resp, err := http.ReadResponse(r, nil)
 					if err != nil {
-						t.Errorf("a request is cut off: %v", err)
+						t.Errorf("reading a response on a busy connection failed: %v", err)
 						return
 					}
 					_, _ = io.Copy(io.Discard, resp.Body)
@@ -402,7 +402,7 @@ func TestALargeBodyIsRefusedBeforeItIsSent(t *testing.T) {
 		began := time.Now()
 		_, r := e.dialRaw("POST /v1/join HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 65537\r\n\r\n")
 		if line, err := r.ReadString('\n'); err != nil || !strings.Contains(line, "413") || time.Since(began) > 0 {
-			t.Errorf("%q, %v after %v, want a 413 at once", line, err, time.Since(began))
+			t.Errorf("response to an oversized Content-Length = %q, %v after %v; want 413 immediately", line, err, time.Since(began))
 		}
 	})
 }
@@ -465,7 +465,7 @@ func TestCloseEndsStreamsAndFinishesRequests(t *testing.T) {
 		}
 		wg.Wait()
 		if blocked.code != 200 || blockedFor > 2*time.Second {
-			t.Errorf("blocking read: %d after %v, want an answer when the close begins", blocked.code, blockedFor)
+			t.Errorf("blocking read returned status %d after %v, want 200 as soon as Close begins", blocked.code, blockedFor)
 		}
 		if streamFor > 2*time.Second {
 			t.Errorf("stream ended after %v, want at most 2s", streamFor)
@@ -509,10 +509,10 @@ func TestCloseAbortsRequestsAtItsDeadline(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		if err := s.Close(ctx); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("close: %v, want a deadline exceeded", err)
+			t.Errorf("Close = %v, want context.DeadlineExceeded", err)
 		}
 		if d := time.Since(began); d != 2300*time.Millisecond || !ended.Load() {
-			t.Errorf("close took %v, and the request had ended: %v; want 2.3s and true", d, ended.Load())
+			t.Errorf("Close took %v, request ended = %v; want 2.3s and true", d, ended.Load())
 		}
 		wg.Wait()
 		c.CloseIdleConnections()

@@ -201,12 +201,12 @@ func TestTokenIsRequiredOverTCPButNotOnSocket(t *testing.T) {
 	for _, tt := range tests {
 		got := e.get(tt.target, tt.header)
 		if got.code != tt.code {
-			t.Errorf("%s with %q: %d, want %d", tt.target, tt.header, got.code, tt.code)
+			t.Errorf("GET %s with header %q: status = %d, want %d", tt.target, tt.header, got.code, tt.code)
 		}
 		if got.code == 401 {
 			problemOf(t, got)
 			if got.header.Get("WWW-Authenticate") == "" {
-				t.Errorf("%s: no WWW-Authenticate", tt.target)
+				t.Errorf("%s: the response lacks a WWW-Authenticate header", tt.target)
 			}
 			if strings.Contains(got.body, "s3cret") {
 				t.Errorf("%s: the response reveals the token: %s", tt.target, got.body)
@@ -214,10 +214,10 @@ func TestTokenIsRequiredOverTCPButNotOnSocket(t *testing.T) {
 		}
 	}
 	if got := e.get("/v1/status?token=s3cret-of-the-agent"); got.code != 401 {
-		t.Errorf("a token in the query: %d, want 401", got.code)
+		t.Errorf("status with the token in the query string = %d, want 401", got.code)
 	}
 	if got := e.do(e.local, "GET", "/v1/status", ""); got.code != 200 {
-		t.Errorf("socket: %d, want 200 without a token", got.code)
+		t.Errorf("GET /v1/status on the socket without a token = %d, want 200", got.code)
 	}
 }
 

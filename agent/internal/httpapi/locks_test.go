@@ -118,7 +118,7 @@ func TestLockRequestsAreValidatedAndForwarded(t *testing.T) {
 				t.Errorf("%s %s: response %s, want %q in it; agent call %q, want none", c.request, c.body, ans.body, c.want, got)
 			}
 		} else if c.want != "" && got != c.want {
-			t.Errorf("%s %s: the agent was asked %q, want %q", c.request, c.body, got, c.want)
+			t.Errorf("%s %s: agent call = %q, want %q", c.request, c.body, got, c.want)
 		}
 		if strings.HasPrefix(c.header, "User-Agent") && !strings.HasSuffix(got, " curl 0") {
 			t.Errorf("agent call = %q, want the command curl from the User-Agent", got)
@@ -142,16 +142,16 @@ func TestLockWaitOutlastsServerTimeouts(t *testing.T) {
 			select {
 			case <-time.After(15 * time.Second):
 			case <-ctx.Done():
-				t.Errorf("a join ended after less than 15 s: %v", ctx.Err())
+				t.Errorf("the join request's context ended before 15s had passed: %v", ctx.Err())
 			}
 			return api.JoinResult{Joined: addrs}
 		}
 		e := startServer(t, a)
 		if ans := e.do(e.http, "POST", "/v1/locks/demo", `{"wait_ms":900000}`, jsonType); ans.code != 200 {
-			t.Errorf("a wait of 10 minutes: %d %s, want 200", ans.code, ans.body)
+			t.Errorf("lock request that waits 10 minutes = %d %s, want 200", ans.code, ans.body)
 		}
 		if ans := e.do(e.http, "POST", "/v1/join", `{"addrs":["x:1"]}`, jsonType); ans.code != 200 {
-			t.Errorf("a join of 15 s: %d %s, want 200", ans.code, ans.body)
+			t.Errorf("join request that takes 15s = %d %s, want 200", ans.code, ans.body)
 		}
 	})
 }
@@ -172,7 +172,7 @@ func TestDisconnectEndsWaitAndReleasesLateGrant(t *testing.T) {
 		}
 		a.locking.release = func(ctx context.Context, name, lease string) (api.Released, error) {
 			if err := ctx.Err(); err != nil {
-				t.Errorf("released with a context that is done: %v", err)
+				t.Errorf("release was called with an ended context (%v), want a live context", err)
 			}
 			released = name + " " + lease
 			return api.Released{}, nil
@@ -301,9 +301,9 @@ func TestLockHoldRouteStreamsEventsAsNDJSON(t *testing.T) {
 		}
 		e := startServer(t, a)
 		if ans := e.do(e.http, "POST", "/v1/locks/held/hold", `{}`, jsonType); ans.code != 409 {
-			t.Errorf("hold of a held lock: status %d, want 409", ans.code)
+			t.Errorf("hold request for a busy lock: status = %d, want 409", ans.code)
 		} else if p := problemOf(t, ans); p.Kind() != api.KindLockHeld {
-			t.Errorf("hold of a held lock = %+v, want lock-held", p)
+			t.Errorf("hold request for a busy lock = %+v, want a lock-held error", p)
 		}
 		_, resp, r := e.hold("late")
 		if ct := resp.Header.Get("Content-Type"); resp.StatusCode != 200 || ct != "application/x-ndjson" {
@@ -487,14 +487,14 @@ func TestClientHoldYieldsLockEventsUntilStreamEnds(t *testing.T) {
 					got = append(got, string(ev.Type))
 				}
 				if left := time.Until(ev.Deadline); !ev.Deadline.IsZero() && (left > 3*time.Second || left < 2990*time.Millisecond) {
-					t.Errorf("%s: %s is good for %v, want 3 s and not more", tt.name, ev.Type, left)
+					t.Errorf("%s: the deadline of the %s event is in %v, want 2.99s to 3s", tt.name, ev.Type, left)
 				}
 			}
 			if s := strings.Join(got, " "); s != tt.want {
-				t.Errorf("%s: got %q, want %q", tt.name, s, tt.want)
+				t.Errorf("%s: Hold yielded %q, want %q", tt.name, s, tt.want)
 			}
 			if took := time.Since(began); took < tt.took-20*time.Millisecond || took > tt.took+20*time.Millisecond {
-				t.Errorf("%s: took %v, want %v", tt.name, took, tt.took)
+				t.Errorf("%s: Hold took %v, want %v", tt.name, took, tt.took)
 			}
 		}
 		// Breaking out of the loop ends the hold.

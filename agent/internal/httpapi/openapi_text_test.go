@@ -50,7 +50,7 @@ func TestOpenAPITextConvertsGoCommentsToDescriptions(t *testing.T) {
 		"a secret":                           "A secret.",
 	} {
 		if got := openAPIText(comment, "Lease", reflect.TypeFor[api.Lease]()); got != want {
-			t.Errorf("%q: got %q, want %q", comment, got, want)
+			t.Errorf("openAPIText(%q) = %q, want %q", comment, got, want)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func TestMembersRouteAppliesQueryFilters(t *testing.T) {
 			names = append(names, x.Name)
 		}
 		if s := strings.Join(names, " "); s != tt.want {
-			t.Errorf("%s: got %q, want %q", tt.query, s, tt.want)
+			t.Errorf("query %s returned the members %q, want %q", tt.query, s, tt.want)
 		}
 		if i := got.header.Get("X-Peer-Index"); i != "3" || m.Index != 3 {
 			t.Errorf("%s: X-Peer-Index %q and index %d, want 3", tt.query, i, m.Index)
@@ -143,7 +143,7 @@ func TestNextRouteForwardsQueryAndReturnsPeersOrError(t *testing.T) {
 		Exclude: []string{"a,c", "d"}, Count: 3,
 	}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("agent was asked %+v, want %+v", got, want)
+		t.Errorf("query passed to the agent = %+v, want %+v", got, want)
 	}
 	if n.Schema != api.SchemaNext || len(n.Peers) != 1 || n.Peers[0].Tags == nil {
 		t.Errorf("GET /v1/next = %+v, want its schema and 1 peer with non-null tags", n)
@@ -205,7 +205,7 @@ func TestJoinRouteReportsEachAddress(t *testing.T) {
 	p := problemOf(t, got)
 	var res api.JoinResult
 	if err := json.Unmarshal([]byte(got.body), &res); err != nil || len(res.Errors) != 2 || res.Joined == nil {
-		t.Errorf("the problem does not carry the outcomes: %v %s", err, got.body)
+		t.Errorf("the join error response lacks the result for each address: %v %s", err, got.body)
 	}
 	if p.Status != 502 || p.Kind() != api.KindJoinFailed || !strings.Contains(p.Detail, "b:7946: refused") {
 		t.Errorf("failed join = %+v, want a 502 that names the refused address", p)
@@ -217,7 +217,7 @@ func TestLeaveWhileLeavingReturnsConflict(t *testing.T) {
 	e := startServer(t, a)
 	a.leaving = errors.New("leaving already")
 	if p := problemOf(t, e.do(e.local, "POST", "/v1/leave", "")); p.Status != 409 {
-		t.Errorf("leave twice: %+v, want 409", p)
+		t.Errorf("response to a second leave request = %+v, want 409", p)
 	}
 }
 

@@ -165,11 +165,11 @@ func TestServiceReadRoutes(t *testing.T) {
 				}
 			}
 			if strings.Contains(r.body, ":null,\"") && !strings.Contains(r.body, `"rtt_ms":null`) {
-				t.Errorf("%s: a null in %s", target, r.body)
+				t.Errorf("GET %s: the response contains null: %s", target, r.body)
 			}
 		}
 		if got.String() != want {
-			t.Errorf("%s: got %s, want %s: %s", target, got.String(), want, r.body)
+			t.Errorf("GET %s = %s, want %s; body: %s", target, got.String(), want, r.body)
 		}
 		if r.code != 400 && r.header.Get("X-Peer-Index") != "9" {
 			t.Errorf("%s: index %q, want 9", target, r.header.Get("X-Peer-Index"))
@@ -251,7 +251,7 @@ func TestServiceWritesAreValidatedAndForwarded(t *testing.T) {
 			t.Errorf("%s %s %s: %d, want %d: %s", c.method, c.target, c.body, r.code, c.code, r.body)
 		}
 		if got := strings.Join(a.calls.lines, "; "); got != c.want {
-			t.Errorf("%s %s %s: asked the agent %q, want %q", c.method, c.target, c.body, got, c.want)
+			t.Errorf("%s %s %s: agent call = %q, want %q", c.method, c.target, c.body, got, c.want)
 		}
 		want := http.StatusUnsupportedMediaType
 		bareDelete := c.method == http.MethodDelete && c.body == ""
@@ -290,7 +290,7 @@ func TestNextRouteReturnsPlainTextOnRequest(t *testing.T) {
 	} {
 		r := e.get(c.target, c.accept)
 		if (r.body == text) != c.text || strings.HasPrefix(r.header.Get("Content-Type"), "text/plain") != c.text {
-			t.Errorf("%s %q: %s %q, want plain text: %v", c.target, c.accept, r.header.Get("Content-Type"), r.body, c.text)
+			t.Errorf("GET %s with header %q: Content-Type %s, body %q; want plain text: %v", c.target, c.accept, r.header.Get("Content-Type"), r.body, c.text)
 		}
 	}
 	if r := e.get("/v1/next?format=xml"); r.code != 400 {

@@ -105,7 +105,7 @@ func TestEventStreamStartsAtRequestedPosition(t *testing.T) {
 				}
 			}
 			if s := strings.Join(got, " "); s != tt.want {
-				t.Errorf("%s %s: got %q, want %q", tt.target, tt.header, s, tt.want)
+				t.Errorf("GET %s with header %s: streamed events = %q, want %q", tt.target, tt.header, s, tt.want)
 			}
 			c.Close()
 		}
@@ -129,7 +129,7 @@ func TestEventStreamDisconnectsClientThatStopsReading(t *testing.T) {
 		time.Sleep(11 * time.Second)
 		synctest.Wait()
 		if m := e.get("/metrics").body; !strings.Contains(m, "peer_http_streams 1\n") {
-			t.Errorf("want 1 stream after the stalled one timed out, got %s", grep(m, "peer_http_streams"))
+			t.Errorf("want 1 open stream after the client that stopped reading timed out, got %s", grep(m, "peer_http_streams"))
 		}
 		// Hours later, the other stream still receives events.
 		go func() {

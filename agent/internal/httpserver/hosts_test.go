@@ -44,7 +44,7 @@ func TestNonLoopbackListenerAllowsAnyIPAddressAsHostHeader(t *testing.T) {
 	} {
 		l := newHostAllowlist(listen, nil)
 		if l.allows("192.0.2.7:80") != want || l.allows("[2001:db8::7]") != want || l.allows("other.example") {
-			t.Errorf("listening at %s, addresses should be allowed: %v, and names never", listen, want)
+			t.Errorf("listening at %s: the Host allowlist is wrong; want IP addresses allowed = %v, and unknown names rejected", listen, want)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestOnlyOperatorsCanAcquireAnElectionsRequestsLock(t *testing.T) {
 	_, acquireErr := table.AcquireLock(t.Context(), name, api.LockRequest{})
 	for _, err := range []error{acquireErr, table.HoldLock(t.Context(), name, api.LockRequest{}, nil)} {
 		if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindNotAllowed {
-			t.Errorf("a user got %v, want a refusal", err)
+			t.Errorf("AcquireLock or HoldLock by a non-operator = %v, want KindNotAllowed", err)
 		}
 	}
 	if err := table.authorize(t.Context(), api.RosterLock("db")); err != nil {

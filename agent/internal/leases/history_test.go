@@ -53,7 +53,7 @@ func TestRestartedAgentCompletesOnlyAnOrphanedRun(t *testing.T) {
 				}
 				runs, _, err := w.other.LatestRuns(ctx, []string{"job"}, 2)
 				if got := runs["job"]; len(got) != 1 || got[0].Outcome != tt.want {
-					t.Errorf("got %+v, %v; want one run that is %s", got, err, tt.want)
+					t.Errorf("LatestRuns = %+v, %v; want one run with the outcome %s", got, err, tt.want)
 				}
 			})
 		})

@@ -66,10 +66,10 @@ func TestCanceledHoldLeavesQueueUnlessRedisHangs(t *testing.T) {
 				}
 				// A script that Redis has not seen yet takes a second round trip.
 				if took := time.Since(hungUpAt); took < tt.took || took > tt.took+latency {
-					t.Errorf("returned after %v, want %v", took, tt.took)
+					t.Errorf("hold returned %v after the client disconnected, want %v", took, tt.took)
 				}
 				if got := len(w.info("demo").Waiters); got != tt.waiters {
-					t.Errorf("%d waiters, want %d", got, tt.waiters)
+					t.Errorf("the lock has %d waiters, want %d", got, tt.waiters)
 				}
 			})
 		})

@@ -225,7 +225,7 @@ func TestLeaseExpiresWhenClientStopsRenewing(t *testing.T) {
 		_, err = w.table.release(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
 		wantProblem(t, "released", err, 409, api.KindLockLost, "not renewed in time")
 		if !next.Valid() || w.info("demo").Holder.Node != "there" {
-			t.Error("calls with the expired lease cost the next holder its lock")
+			t.Error("the next holder lost the lock after calls with the expired lease, want it unaffected")
 		}
 		for _, c := range [][2]string{{"demo", "0123"}, {"other", l.Lease}, {"demo", ""}} {
 			_, err = w.table.renew(ctx, c[0], api.LeaseRequest{Lease: c[1]})
@@ -327,7 +327,7 @@ func TestLeasesAreBounded(t *testing.T) {
 			t.Errorf("%d leases are live after their TTL, want 0", len(w.table.live))
 		}
 		if len(w.table.ended) != maxEndedLeases+1 {
-			t.Errorf("%d ended leases are remembered, want %d losses and one release", len(w.table.ended), maxEndedLeases)
+			t.Errorf("the table retains %d ended leases, want %d lost leases plus 1 released lease", len(w.table.ended), maxEndedLeases)
 		}
 		// In the history of ended leases, new releases evict older releases but never lost leases.
 		busy := w.acquire("busy", 60000, 0)
@@ -425,7 +425,7 @@ func TestAtLeastOptionKeepsLockHeldForMinimumTime(t *testing.T) {
 			t.Fatal(err)
 		}
 		if h := w.info("demo").Holder; h == nil || h.Via != string(api.ViaAgent) {
-			t.Errorf("held by %+v, want the agent", h)
+			t.Errorf("lock holder = %+v, want a holder with Via set to the agent", h)
 		}
 		if _, err := w.other.Acquire(t.Context(), "demo"); err != nil {
 			t.Fatal(err)
@@ -608,7 +608,7 @@ func TestCloseEndsHoldStreamsAndWaitingRequestsButKeepsLeases(t *testing.T) {
 		began := time.Now()
 		w.table.Close()
 		if h := w.info("held").Holder; h != nil {
-			t.Errorf("holder of the hold's lock after Close = %v, want none", h)
+			t.Errorf("holder of the streamed lock after Close = %v, want none", h)
 		}
 		wg.Wait()
 		if fmt.Sprint(events) != "[acquired  lost the agent is stopping]" || hold != nil {
@@ -660,7 +660,7 @@ func TestLocksOutliveTheAgent(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, name := range names {
 			if h := w.info(name).Holder; h != nil {
-				t.Errorf("%s: held by %v after its time to live", name, h)
+				t.Errorf("lock %s is held by %v after its TTL, want it free", name, h)
 			}
 		}
 	})
@@ -696,7 +696,7 @@ func TestHoldStreamsEventsAndReleasesOnDisconnect(t *testing.T) {
 				deadline = began.Add(time.Duration(e.ElapsedMS+e.ExpiresInMS) * time.Millisecond)
 				good = time.Until(deadline)
 				if i := w.info("demo"); i.Holder == nil || i.Holder.Node != "here" || time.Until(deadline) > i.ExpiresIn {
-					t.Errorf("the event promises %v, Redis has %v left, holder %v; want this node and no more time than Redis has", time.Until(deadline), i.ExpiresIn, i.Holder)
+					t.Errorf("the event says the lock is valid for %v, Redis says %v with holder %v; want this node as holder and no more time than in Redis", time.Until(deadline), i.ExpiresIn, i.Holder)
 				}
 				held++
 				if held == 100 {
@@ -709,7 +709,7 @@ func TestHoldStreamsEventsAndReleasesOnDisconnect(t *testing.T) {
 			t.Errorf("hold sent %v and returned %v, want [waiting acquired held] and nil", got, err)
 		}
 		if h := w.info("demo").Holder; h != nil {
-			t.Errorf("held by %v after the connection is gone", h)
+			t.Errorf("the lock is held by %v after the client disconnected, want it free", h)
 		}
 		synctest.Wait()
 		if w.table.waiters.InUse() != 0 || len(w.table.live) != 0 {
@@ -780,7 +780,7 @@ func TestClientThatStopsReadingKeepsLockUntilDeadline(t *testing.T) {
 				t.Errorf("%s: hold = %v, want nil", c.name, err)
 			}
 			if early := time.Until(deadline); c.kept != (early <= 0) || early < -60*time.Millisecond {
-				t.Errorf("%s: released %v before the last deadline sent, want it kept until then: %v", c.name, early, c.kept)
+				t.Errorf("%s: the lock was released %v before the client's last deadline; want it held until that deadline: %v", c.name, early, c.kept)
 			}
 			if h := w.info(c.name).Holder; h != nil {
 				t.Errorf("%s: held by %v, want the lock free", c.name, h)
@@ -805,7 +805,7 @@ func TestLockReturnsHolderOrProblem(t *testing.T) {
 		wantProblem(t, "Lock of a free lock", err, 404, api.KindNoLock, "nobody holds")
 		w.acquire("demo", 60000, 0)
 		if l, err := w.table.Lock(t.Context(), "demo"); err != nil || l.Holder == nil || l.Holder.Node != "here" {
-			t.Errorf("got %+v, %v, want it held by here", l, err)
+			t.Errorf("Lock = %+v, %v; want the holder's node to be \"here\"", l, err)
 		}
 		var none *Table
 		_, err = none.Lock(t.Context(), "demo")
@@ -931,7 +931,7 @@ func TestSemaphoresAndSharedLocksAdmitSeveralHolders(t *testing.T) {
 		}
 		for i, h := range l.Holders {
 			if h.Fence != leases[i].Fence || h.TTLMS != leases[i].TTLMS {
-				t.Errorf("holder %d is %+v, want that of %+v", i, h, leases[i])
+				t.Errorf("holder %d = %+v, want the fence and TTL of lease %+v", i, h, leases[i])
 			}
 		}
 		// A client without Strict is admitted according to its own slot limit.

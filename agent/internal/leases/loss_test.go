@@ -78,7 +78,7 @@ func TestReleaseDuringRedisOutageReportsLossOnlyIfJobHadToStop(t *testing.T) {
 					got = append(got, <-endings)
 				}
 				if strings.Join(got, " ") != tt.want {
-					t.Errorf("got the events %q, want %q", got, tt.want)
+					t.Errorf("events that ended the lock = %q, want %q", got, tt.want)
 				}
 			})
 		})

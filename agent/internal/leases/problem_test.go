@@ -19,7 +19,7 @@ func TestRedisProblemKeepsItsCause(t *testing.T) {
 		p, _ := errors.AsType[*api.Problem](redisProblem(want))
 		change(p)
 		if got, _ := lockinfo.UnavailableOf(p); !reflect.DeepEqual(got, want) {
-			t.Errorf("%s: got %v, want %v", name, got, want)
+			t.Errorf("%s: UnavailableOf = %v, want %v", name, got, want)
 		}
 	}
 }

@@ -25,7 +25,7 @@ func TestLocksOfOneProcessShareOneExitWatcher(t *testing.T) {
 	stops[0]()
 	p := w.byPID[child.Process.Pid]
 	if p == nil || p.watchers != 2 {
-		t.Fatalf("got %+v, want one watch for two locks", p)
+		t.Fatalf("process watch = %+v, want a single watch shared by two locks", p)
 	}
 	_ = child.Process.Kill()
 	_ = child.Wait()
@@ -36,15 +36,15 @@ func TestLocksOfOneProcessShareOneExitWatcher(t *testing.T) {
 		select {
 		case i := <-reported:
 			if i == 0 {
-				t.Fatal("the exit was reported for the released lock")
+				t.Fatal("the process exit was reported for a lock that was already released")
 			}
 			stops[i]()
 		case <-time.After(time.Minute):
-			t.Fatal("the exit was not reported")
+			t.Fatal("the process exit was not reported for a held lock")
 		}
 	}
 	if _, err := p.file.Stat(); err == nil || len(w.byPID) != 0 {
-		t.Error("the watch outlived its last lock")
+		t.Error("the process is still watched after its last lock ended")
 	}
 }
 
@@ -77,7 +77,7 @@ func TestSuccessiveLocksReuseTheProcessExitWatcher(t *testing.T) {
 		watches[i] = w.byPID[os.Getpid()]
 	}
 	if watches[0] == nil || watches[0] != watches[1] {
-		t.Fatalf("watches after two locks = %v, want the same one twice", watches)
+		t.Fatalf("process watches used by two successive locks = %v, want the same watch for both", watches)
 	}
 	w.stopLingering()
 	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(time.Millisecond) {

@@ -107,7 +107,7 @@ func (w *restartFixture) want(call func() error, kind api.Kind, after, slack tim
 		matches = p.Kind() == kind
 	}
 	if !matches || took < after || took > after+slack {
-		w.Errorf("got %v after %v, want %q after %v", err, took, kind, after)
+		w.Errorf("the call returned %v after %v, want the error kind %q after %v", err, took, kind, after)
 	}
 }
 

@@ -65,7 +65,7 @@ func TestJudge(t *testing.T) {
 						continue
 					}
 					if why != "" && (c.within == 0 || second > c.within || !strings.Contains(why, "of their requests")) {
-						t.Errorf("ejected after %d s, want within %d (0 means never): %s", second, c.within, why)
+						t.Errorf("the instance was ejected after %d s, want within %d s (0 means never); reason: %s", second, c.within, why)
 					}
 					if why == "" && c.within > 0 {
 						t.Error("the instance was never ejected, want an ejection")
@@ -131,7 +131,7 @@ func TestEjectionBacksOffAndEndsEarlyIfNeeded(t *testing.T) {
 	}
 	for _, want := range []int{10, 20, 40, 40} {
 		if got := out(func(int) bool { return true }); got != want {
-			t.Errorf("ejected for %d s, want %d", got, want)
+			t.Errorf("the instance was ejected for %d s, want %d s", got, want)
 		}
 	}
 	if got := out(func(s int) bool { return s < 5 }); got > 4 {

@@ -149,7 +149,7 @@ func TestLookupsStopAfterDeregistration(t *testing.T) {
 		w := newWorld(t)
 		w.play(t, "5s pass 5s deregister 5s 5s")
 		if want := 1 + 5*4 + 1; w.lookups != want || w.changes != 0 {
-			t.Errorf("got %d lookups and %d changes, want %d and 0", w.lookups, w.changes, want)
+			t.Errorf("got %d port lookups and %d change notifications, want %d and 0", w.lookups, w.changes, want)
 		}
 	})
 }

@@ -35,7 +35,7 @@ func TestEvictionTakesOldestFirstAndMaintenanceLast(t *testing.T) {
 			got = append(got, e.ID)
 		}
 		if !slices.Equal(got, want) {
-			t.Errorf("evictable (with a replacement: %t) = %q, want %q", added != nil, got, want)
+			t.Errorf("evictable instances (while adding an instance: %t) = %q, want %q", added != nil, got, want)
 		}
 	}
 }

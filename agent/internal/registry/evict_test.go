@@ -57,7 +57,7 @@ func TestAbandonedInstancesAreEvictedForSpace(t *testing.T) {
 					}
 				}
 				if want := []string{"quiet-1 critical", "shop-100 critical", "web-80 passing"}; !slices.Equal(got, want) {
-					s.Errorf("a full host has %q, want %q", got, want)
+					s.Errorf("instances left on a host at its size limit = %q, want %q", got, want)
 				}
 				crash("shop", 200) // a replacement may evict even the newest dead instance
 			})

@@ -30,7 +30,7 @@ func TestExpireAfterIsPerCheckAndSurvivesRestart(t *testing.T) {
 		}{{time.Hour + 59*time.Second, true}, {2 * time.Second, false}} {
 			time.Sleep(step.wait)
 			if _, got := r.Service("web"); got != step.want {
-				t.Errorf("after a further %v: registered is %t, want %t", step.wait, got, step.want)
+				t.Errorf("after a further %v: service web is registered = %t, want %t", step.wait, got, step.want)
 			}
 		}
 	})

@@ -55,7 +55,7 @@ func TestAnnouncedInstanceConflictsWithOtherRegistrations(t *testing.T) {
 		expectResult(t, r.Register(ctx, "web", reg), "another id, or stop that process")
 		expectResult(t, r.Deregister(ctx, "web"), "peer drain --service w")
 		if err := r.Deregister(ctx, "web"); !strings.HasPrefix(err.Error(), "the instance is in use") {
-			t.Errorf("Deregister of a held instance = %v, want a title that says it is in use", err)
+			t.Errorf("Deregister of an instance announced by a running process = %v, want an error title that says it is in use", err)
 		}
 		crash()
 		expectResult(t, hold(), "<nil>")

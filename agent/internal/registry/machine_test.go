@@ -62,7 +62,7 @@ func TestStoredServicesAreRestoredOnRenamedHostButNotOnClone(t *testing.T) {
 				got = append(got, s.Name)
 			}
 			if strings.Join(got, " ") != b.want {
-				t.Errorf("%s, boot %d: got %q, want %q", name, i, got, b.want)
+				t.Errorf("%s, boot %d: restored services = %q, want %q", name, i, got, b.want)
 			}
 			if b.register != "" {
 				mustRegister(t, r, ttlService(b.register, time.Minute))

@@ -56,7 +56,7 @@ func runScenario(t *testing.T, s Service, steps string) {
 					got = "=" + x.Health
 				}
 				if got != step {
-					t.Fatalf("%s: step %d is %s, want %s", steps, i+1, got, step)
+					t.Fatalf("script %s: instance state at step %d = %s, want %s", steps, i+1, got, step)
 				}
 			}
 			if err != nil {
@@ -130,7 +130,7 @@ func TestHeartbeatWritesAreBatched(t *testing.T) {
 		}
 		r.Kill()
 		if disk.writes < 19 || disk.writes > 22 {
-			t.Errorf("%d writes for 1,200 reports in ten minutes, want one in 30 s", disk.writes)
+			t.Errorf("the state file was written %d times for 1,200 heartbeats in ten minutes, want once every 30s", disk.writes)
 		}
 	})
 }

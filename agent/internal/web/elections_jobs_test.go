@@ -187,10 +187,10 @@ func TestPageStaysShortForALargeCluster(t *testing.T) {
 	s := crowdedSnapshot()
 	v := web.NewView(s)
 	if l := v.Locks; len(l.Rows) != 1 || l.Total != "1 lock; 1024 more in elections" {
-		t.Errorf("%d rows of locks: %s; want 1 row and 1024 more in elections", len(l.Rows), l.Total)
+		t.Errorf("the lock table has %d rows and the total %s; want 1 row and 1024 more in elections", len(l.Rows), l.Total)
 	}
 	if e := v.Elections.Rows[0]; len(e.Lanes) != 8 || e.Lanes[0].Name != "host-0900.example.com" || e.More != "and 992 more" {
-		t.Errorf("%d lanes from %s, %s; want 8 from host-0900 and 992 more", len(e.Lanes), e.Lanes[0].Name, e.More)
+		t.Errorf("the timeline has %d host rows starting with %s, and the note %s; want 8 rows starting with host-0900, and 992 more", len(e.Lanes), e.Lanes[0].Name, e.More)
 	}
 	s.Query = web.Query{Kind: web.KindElection, Name: "mail"}
 	v = web.NewView(s)
@@ -210,7 +210,7 @@ func TestMemberListIsSortedBeforeTruncation(t *testing.T) {
 		s.Query.Sort = order
 		m := web.NewView(s).Members
 		if !strings.HasPrefix(m.Rows[0].Name, want) || m.Total != "200 of 1000 members; use the filter to find the rest" {
-			t.Errorf("sorted by %q: %s is the first of %s; want %s first of 200", order, m.Rows[0].Name, m.Total, want)
+			t.Errorf("sorted by %q: first member = %s, total = %s; want %s first and 200 of 1000 members", order, m.Rows[0].Name, m.Total, want)
 		}
 	}
 }
@@ -233,7 +233,7 @@ func TestFilterAppliesToAllPageSections(t *testing.T) {
 			instances += len(r.Instances)
 		}
 		if got := fmt.Sprintf("%s, %d lanes, %d instances, %d locks, %d events", v.Members.Total, lanes, instances, len(v.Locks.Rows), len(v.Events)); got != want {
-			t.Errorf("%s: got %s, want %s", filter, got, want)
+			t.Errorf("filter %s: the page shows %s, want %s", filter, got, want)
 		}
 	}
 }
@@ -332,7 +332,7 @@ func TestTimelinesWithProblemsOrMatchingHostsStartExpanded(t *testing.T) {
 			}
 		}
 		if got := strings.Join(open, " "); got != want {
-			t.Errorf("%+v: %q are open, want %q", query, got, want)
+			t.Errorf("query %+v: expanded timelines = %q, want %q", query, got, want)
 		}
 	}
 	s.Query = web.Query{Filter: "recovered"}
@@ -359,7 +359,7 @@ func TestMemberRowCollapsesManyElectedServicesIntoOneTag(t *testing.T) {
 			tags = append(tags, tag.Text)
 		}
 		if got := strings.Join(tags, ", "); got != want {
-			t.Errorf("filter %q: got %s, want %s", filter, got, want)
+			t.Errorf("filter %q: member tags = %s, want %s", filter, got, want)
 		}
 	}
 }

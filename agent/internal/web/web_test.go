@@ -109,7 +109,7 @@ func htmlStructure(t testing.TB, doc string) []string {
 	var out []string
 	for n := range root.Descendants() {
 		if n.Type == html.TextNode && strings.ContainsAny(n.Data, "\a\x1b\u200b\u202e\ufeff") {
-			t.Errorf("a hidden character in %q", n.Data)
+			t.Errorf("%q contains an unescaped invisible character", n.Data)
 		}
 		if n.Type != html.ElementNode {
 			continue
@@ -141,7 +141,7 @@ func FuzzRender(f *testing.F) {
 		if !reflect.DeepEqual(got, want) {
 			for i := range got {
 				if i >= len(want) || got[i] != want[i] {
-					t.Fatalf("%q changes the page: element %d is %q", s, i, got[i])
+					t.Fatalf("input %q changes the page's HTML structure: element %d is %q", s, i, got[i])
 				}
 			}
 			t.Fatalf("%q shortens the page to %d elements of %d", s, len(got), len(want))
@@ -217,7 +217,7 @@ func TestNamesAreSortedInNaturalOrder(t *testing.T) {
 		}
 		for table, names := range got {
 			if got := strings.Join(names, " "); got != want {
-				t.Fatalf("%s: got %s, want %s", table, got, want)
+				t.Fatalf("table %s: name order = %s, want %s", table, got, want)
 			}
 		}
 	}
@@ -231,7 +231,7 @@ func TestPageListsUnseenMembers(t *testing.T) {
 	s.Status.Cluster.Unseen = []api.StatusUnseen{{Name: "n4", Addr: "10.0.0.4:7946", AbsentMS: 75000}}
 	v := web.NewView(s)
 	if c := v.Counts[len(v.Counts)-1]; c.State != "not seen" || c.N != "1" || v.Members.Alone {
-		t.Errorf("counts %+v, alone %v; want 1 not seen, and not alone", v.Counts, v.Members.Alone)
+		t.Errorf("member counts = %+v, Alone = %v; want 1 member in state \"not seen\" and Alone false", v.Counts, v.Members.Alone)
 	}
 	if page := visibleText(render(t, s)); !strings.Contains(page, "n4 at 10.0.0.4:7946, absent for 1 min 15 s") || !strings.Contains(page, "peer forget NAME") {
 		t.Error("the page lacks the unseen member n4 or the peer forget hint")
@@ -367,7 +367,7 @@ func TestHeadlineIsShortAndLimitsReasons(t *testing.T) {
 			below = append(below, r.Text[0].Text)
 		}
 		if got.Text != c.want || !slices.Equal(below, c.below) {
-			t.Errorf("%d members, %d reasons: got %q over %q, want %q over %q", c.size, len(c.reasons), got.Text, below, c.want, c.below)
+			t.Errorf("%d members, %d reasons: headline = %q with the reasons %q, want %q with %q", c.size, len(c.reasons), got.Text, below, c.want, c.below)
 		}
 	}
 }
@@ -507,15 +507,15 @@ func checkAccessible(t *testing.T, page string) {
 			}
 		case "th":
 			if attr(n, "scope") == "" {
-				t.Error("a th without scope")
+				t.Error("a <th> element has no scope attribute")
 			}
 		case "table":
 			if n.FirstChild.NextSibling == nil || n.FirstChild.NextSibling.Data != "caption" {
-				t.Error("a table without caption")
+				t.Error("a <table> element has no caption")
 			}
 		case "input":
 			if attr(n, "aria-label") == "" {
-				t.Error("an input without label")
+				t.Error("an <input> element has no label")
 			}
 		}
 		for _, a := range n.Attr {

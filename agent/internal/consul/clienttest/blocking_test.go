@@ -94,7 +94,7 @@ func (j *comparer) compareWakeups(what, touches string, change func()) {
 			}
 		})
 		if ours && <-w.ended <= w.ours {
-			j.t.Errorf("%s: %s: the index increased, but the blocked query did not return the new one", what, r.path)
+			j.t.Errorf("%s: %s: the index increased, but the blocked query did not return the new index", what, r.path)
 		}
 	}
 }

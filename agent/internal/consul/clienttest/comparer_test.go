@@ -168,7 +168,7 @@ func (j *comparer) ask(kind, question string, compare func(differences)) {
 func (j *comparer) finish() {
 	for name, occurred := range j.listed {
 		if !occurred {
-			j.t.Errorf("the manual lists %q, which does not occur", name)
+			j.t.Errorf("the manual lists %q as a difference from Consul, but no response showed it", name)
 		}
 	}
 	j.t.Logf("%d questions: %d writes, %d HTTP reads, %d DNS queries; %d listed differences",

@@ -65,7 +65,7 @@ func TestConsulGoClientCanRegisterServices(t *testing.T) {
 		checks, err2 := a.Checks()
 		passing, _, err3 := c.Health().Service("api", "", true, nil)
 		if err != nil || err2 != nil || err3 != nil {
-			t.Fatalf("%s: %v, %v, %v", what, err, err2, err3)
+			t.Fatalf("%s: step error = %v, Checks error = %v, Health.Service error = %v; want none", what, err, err2, err3)
 		}
 		var state []string
 		for _, id := range slices.Sorted(maps.Keys(checks)) {

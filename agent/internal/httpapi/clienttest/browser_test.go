@@ -261,7 +261,7 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 			t.Error("the page reloaded, want an update in place")
 		}
 		if first := eval[string](t, ctx, `document.querySelector("#members-table tbody tr .name a").textContent`); first != "b" {
-			t.Errorf("%q is first, want the failed one", first)
+			t.Errorf("the first member row is %q, want the failed member b", first)
 		}
 		if focused := eval[string](t, ctx, `document.activeElement.title`); focused != "b" {
 			t.Errorf("the focus went to %q, want it to stay on b", focused)
@@ -291,7 +291,7 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 		for _, want := range []string{"deploy", "b", "make, pid 42, for 1 min 5 s", "17", "of 15 s", "c, pid 43", "a, pid 44"} {
 			i := strings.Index(row, want)
 			if i < at {
-				t.Errorf("want %q next in the lock's row %q", want, row)
+				t.Errorf("%q is missing or out of order in the lock's row %q", want, row)
 			}
 			at = i
 		}
@@ -406,7 +406,7 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 		}
 		waitFor(t, ctx, "the events", `document.querySelectorAll("#events li").length === 6`)
 		if eval[bool](t, ctx, "window.pwned !== undefined") {
-			t.Error("a name ran as a script")
+			t.Error("the browser executed a script embedded in a name, want it escaped")
 		}
 		if n := eval[int](t, ctx, `document.querySelectorAll("img, body script, iframe").length`); n != 0 {
 			t.Errorf("names were rendered as %d HTML elements, want 0", n)
@@ -457,7 +457,7 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 			return [bar.left, bar.right].map((x) => Math.round(100 * (x - all.left) / all.width)).join(" to ");
 		})()`)
 		if got != "50 to 75" {
-			t.Errorf("the bar is from %s percent of the hour, want 50 to 75", got)
+			t.Errorf("the timeline bar spans %s percent of the hour, want 50 to 75", got)
 		}
 		c.assertNone(t)
 	})

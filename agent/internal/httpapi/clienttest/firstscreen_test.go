@@ -88,7 +88,7 @@ func TestStatusPageShowsKeyFactsWithoutScrolling(t *testing.T) {
 			a.emit("updated", when)
 			waitFor(t, ctx, "a refresh", fmt.Sprintf(`document.querySelector(".cluster bdi").textContent === %q`, when))
 			if got := eval[string](t, ctx, openTimelines); got != want {
-				t.Errorf("%s: %q are open, want %q", when, got, want)
+				t.Errorf("%s: expanded timelines = %q, want %q", when, got, want)
 			}
 		}
 		setUnowned := func(shards ...int) {
