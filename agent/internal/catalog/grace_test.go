@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 )
 
-// memberChanges are the steps of TestGrace.
+// memberChanges are the steps of TestInstanceOfStoppedAgentIsLastResortDuringGracePeriod.
 var memberChanges = map[string]func(*cluster.Member){
 	"stop":        setState(cluster.Left, cluster.CauseLeft),
 	"crash":       setState(cluster.Failed, cluster.CauseCrashed),
@@ -52,7 +52,7 @@ func setServices(services ...cluster.Service) func(*cluster.Member) {
 
 // Each case applies a sequence of changes to the member that runs the only instance of web, and
 // gives the expected tier. Changes joined by "+" arrive in the same View.
-func TestGrace(t *testing.T) {
+func TestInstanceOfStoppedAgentIsLastResortDuringGracePeriod(t *testing.T) {
 	const grace, live, none = api.TierLastResort, api.TierLive, api.Tier("")
 	for steps, want := range map[string]api.Tier{
 		"stop 4999ms":                          grace,

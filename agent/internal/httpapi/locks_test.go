@@ -359,8 +359,8 @@ func TestLockHoldDistinguishesDisconnectFromClientNotReading(t *testing.T) {
 	})
 }
 
-// TestLockClient drives the routes through the client that Go programs use.
-func TestLockClient(t *testing.T) {
+// This test drives the routes through the client that Go programs use.
+func TestClientAcquiresRenewsAndReleasesLocks(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		a.locking = fakeLocks{

@@ -164,7 +164,7 @@ func TestHiddenCharactersAreShown(t *testing.T) {
 // visibleText returns the text of a page without its attributes.
 func visibleText(page string) string { return regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page, "") }
 
-func TestMemberTableShowsARowForEachMember(t *testing.T) {
+func TestMemberTableShowsStateAndListsFailedMembersFirst(t *testing.T) {
 	s := snapshot("x")
 	s.Status.Node.Version = "1.0"
 	ms := 1500.0

@@ -39,7 +39,7 @@ func run(t *testing.T, stdin []byte, args ...string) []byte {
 
 // Two generators build clients from the agent's OpenAPI document. Each client must compile, call
 // every read route, register a service and take a lock. All named objects are called web.
-func TestClientsGeneratedFromOpenAPICanCallTheAgent(t *testing.T) {
+func TestGeneratedClientsCanCallTheAgent(t *testing.T) {
 	slow.Full(t)
 	c := agent.DefaultConfig()
 	c.Name, c.Bind, c.HTTP.Addr = "web", "127.0.0.1:0", "127.0.0.1:0"
