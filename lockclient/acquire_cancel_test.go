@@ -133,7 +133,7 @@ func TestCancelInABatchDoesNotAffectOtherCallers(t *testing.T) {
 		wg.Wait()
 		wantFree(t, w, names...)
 		if s := c.Stats(); s.Held != 0 || s.Waiting != 0 {
-			t.Errorf("Stats: held %d, waiting %d, want none", s.Held, s.Waiting)
+			t.Errorf("Stats: Held = %d, Waiting = %d, want none", s.Held, s.Waiting)
 		}
 	})
 }
@@ -210,7 +210,7 @@ func TestAcquireWithCancelledContextSendsNothing(t *testing.T) {
 		t.Errorf("Redis ran %d scripts for %d cancelled calls, want almost none", sent, n)
 	}
 	if err := l.Release(ctx); err != nil {
-		t.Errorf("release: %v", err)
+		t.Errorf("Release failed: %v", err)
 	}
 }
 

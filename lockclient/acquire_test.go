@@ -28,7 +28,7 @@ func TestWaitTimeoutSaysHeldOrUnavailable(t *testing.T) {
 		defer cancel()
 		_, err := c.Acquire(ctx, "demo", opts...)
 		if !errors.Is(err, enough) {
-			t.Errorf("after %v: got %v, which does not wrap the cause", after, err)
+			t.Errorf("Acquire with a timeout of %v = %v, want it to wrap the context's cause", after, err)
 		}
 		return err
 	}
@@ -50,12 +50,12 @@ func TestWaitTimeoutSaysHeldOrUnavailable(t *testing.T) {
 
 	// This client has never received a reply.
 	if err := wait(w.Client("c"), 500*time.Millisecond); !errors.Is(err, lockclient.ErrUnavailable) || errors.Is(err, lockclient.ErrHeld) {
-		t.Errorf("no answer: got %v, want ErrUnavailable", err)
+		t.Errorf("Acquire without a reply from Redis = %v, want ErrUnavailable", err)
 	}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := b.Acquire(ctx, "demo"); !errors.Is(err, context.Canceled) || errors.Is(err, lockclient.ErrUnavailable) {
-		t.Errorf("cancelled: got %v, want context.Canceled alone", err)
+		t.Errorf("cancelled Acquire = %v, want only context.Canceled", err)
 	}
 }

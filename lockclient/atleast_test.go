@@ -32,7 +32,7 @@ func TestAtLeastKeepsTheLockAfterRelease(t *testing.T) {
 			b := w.Client("b")
 			l := locktest.HoldAtLeast(t, a, name, keep)
 			if err := release(l, a); err != nil {
-				t.Errorf("%s: release: %v", name, err)
+				t.Errorf("%s: Release failed: %v", name, err)
 			}
 			released := time.Now()
 			_, err := b.TryAcquire(t.Context(), name)

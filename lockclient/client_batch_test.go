@@ -69,7 +69,7 @@ func TestBatchGivesEachRequestItsOwnResult(t *testing.T) {
 				fence := l.Fence()
 				take(i)
 				if locks[i] != nil && locks[i].Fence() <= fence {
-					t.Errorf("demo%d: fence %d after %d, want a higher fence", i, locks[i].Fence(), fence)
+					t.Errorf("demo%d: fence = %d, want it above the previous fence %d", i, locks[i].Fence(), fence)
 				}
 			}
 		})

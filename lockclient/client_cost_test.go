@@ -42,7 +42,7 @@ func TestHeartbeatRoundsDoNotOverlap(t *testing.T) {
 		})
 		time.Sleep(rounds * w.TTL / 6)
 		if n := calls.Load(); n > (rounds+1)*callsPerRound || c.Stats().Waiting != waiters {
-			t.Errorf("%d calls for %d waiters, want %d rounds of %d for %d", n, c.Stats().Waiting, rounds, callsPerRound, waiters)
+			t.Errorf("the client made %d heartbeat calls for %d waiters, want about %d rounds of %d calls for %d waiters", n, c.Stats().Waiting, rounds, callsPerRound, waiters)
 		}
 		w.Redis.Heal()
 		c.Abandon()
@@ -73,7 +73,7 @@ func TestSharedRequestReadsFewHolds(t *testing.T) {
 		}
 	}
 	if got := fmt.Sprint(ranges); got != "[15]" {
-		t.Errorf("the shared request read the holds from 0 to %s, want to [15]", got)
+		t.Errorf("end indexes of the shared request's ZRANGE calls = %s, want [15]", got)
 	}
 }
 

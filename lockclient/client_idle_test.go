@@ -95,6 +95,6 @@ func TestLocksWorkWithoutScanPermission(t *testing.T) {
 		t.Error("List succeeded without the SCAN permission, want an error")
 	}
 	if s := c.Stats(); !s.Up || s.LastError != nil {
-		t.Errorf("Stats: up %v, last error %v, want up and no error", s.Up, s.LastError)
+		t.Errorf("Stats: Up = %v, LastError = %v, want up and no error", s.Up, s.LastError)
 	}
 }

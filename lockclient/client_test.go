@@ -51,7 +51,7 @@ func TestAcquireRelease(t *testing.T) {
 			t.Fatalf("acquiring a held lock = %v, want a HeldError", err)
 		}
 		if h := held.Holder; h.Node != "a" || h.PID != 7 || h.Command != "test" || h.Since.IsZero() {
-			t.Errorf("got holder %+v, want a, 7, test, a time", h)
+			t.Errorf("holder = %+v, want node a, PID 7, command test and a start time", h)
 		}
 		if err := l.Release(ctx); err != nil {
 			t.Fatal(err)
@@ -64,7 +64,7 @@ func TestAcquireRelease(t *testing.T) {
 		}
 		m := locktest.Must[*lockclient.Lock](t)(b.TryAcquire(ctx, "demo"))
 		if m.Fence() <= l.Fence() {
-			t.Errorf("got fence %d after %d, want a greater one", m.Fence(), l.Fence())
+			t.Errorf("fence = %d, want it above the previous fence %d", m.Fence(), l.Fence())
 		}
 	})
 }
@@ -118,7 +118,7 @@ func TestWaitersAcquireInOrder(t *testing.T) {
 			}
 			l = <-locks
 			if l.Fence() <= fence {
-				t.Errorf("got fence %d after %d, want a higher fence", l.Fence(), fence)
+				t.Errorf("fence = %d, want it above the previous fence %d", l.Fence(), fence)
 			}
 			fence = l.Fence()
 		}
@@ -153,7 +153,7 @@ func TestDoFailsIfTheClientCloses(t *testing.T) {
 			return nil
 		})
 		if err == nil {
-			t.Error("Do returned nil, though the lock was released under f")
+			t.Error("Do = nil although the client was closed during the callback, want an error")
 		}
 	})
 }

@@ -121,7 +121,7 @@ func TestClientFollowsMovedAndAsk(t *testing.T) {
 					got = append(got, <-seen)
 				}
 				if fmt.Sprint(got) != want || !other.Mini().Exists("peer:{demo}") {
-					t.Errorf("the other node got %v, want %s and the lock", got, want)
+					t.Errorf("the redirect target received the commands %v, want %s and the lock stored there", got, want)
 				}
 			})
 		})

@@ -107,7 +107,7 @@ func TestUnavailableErrorNamesTheServerFault(t *testing.T) {
 				t.Fatalf("Acquire after the fault was fixed: %v", err)
 			}
 			if s := c.Stats(); !s.Up || s.LastError != nil {
-				t.Errorf("Stats: up %v, last error %v, want up and none", s.Up, s.LastError)
+				t.Errorf("Stats: Up = %v, LastError = %v, want up and none", s.Up, s.LastError)
 			}
 			info := locktest.Must[lockclient.Info](t)(c.Inspect(t.Context(), "demo"))
 			if len(info.Waiters) != 0 {
@@ -145,16 +145,16 @@ func TestErrorRepliesMapToCausesAndShowInStats(t *testing.T) {
 					t.Errorf("error = %v, want %q", err, tt.cause)
 				}
 				if s := c.Stats(); s.Up != tt.up || s.LastError == nil {
-					t.Errorf("Stats: up %v, last error %v, want up %v and an error", s.Up, s.LastError, tt.up)
+					t.Errorf("Stats: Up = %v, LastError = %v, want Up = %v and an error", s.Up, s.LastError, tt.up)
 				}
 				mini.SetError("")
 				time.Sleep(5 * time.Second)
 				if s := c.Stats(); !s.Up || s.LastError != nil {
-					t.Errorf("Stats of an idle client: up %v, last error %v, want up and none", s.Up, s.LastError)
+					t.Errorf("Stats of an idle client: Up = %v, LastError = %v, want up and none", s.Up, s.LastError)
 				}
 				locktest.Hold(t, c, "demo")
 				if s := c.Stats(); !s.Up || s.LastError != nil {
-					t.Errorf("Stats: up %v, last error %v, want up and none", s.Up, s.LastError)
+					t.Errorf("Stats: Up = %v, LastError = %v, want up and none", s.Up, s.LastError)
 				}
 			})
 		})
@@ -325,7 +325,7 @@ func TestOutageFailsNewCallsFastAndKeepsWaiters(t *testing.T) {
 			t.Errorf("%d dials in the other 57 seconds, want at most 60", n)
 		}
 		if s := b.Stats(); s.Up || s.Waiting != 1 {
-			t.Errorf("Stats: up %v, waiting %d, want false, 1", s.Up, s.Waiting)
+			t.Errorf("Stats: Up = %v, Waiting = %d, want false, 1", s.Up, s.Waiting)
 		}
 		w.Redis.RestartEmpty()
 		back := time.Now()
@@ -417,7 +417,7 @@ func TestIdleClientDetectsOutageAndRecovery(t *testing.T) {
 				time.Sleep(time.Minute)
 				mini := w.Redis.(*testredis.Simulated).Mini()
 				if s := c.Stats(); !s.Up || s.Latency <= 0 || s.LastError != nil {
-					t.Errorf("Stats: up %v, latency %v, error %v, want up, a latency and no error", s.Up, s.Latency, s.LastError)
+					t.Errorf("Stats: Up = %v, latency %v, error %v, want up, a latency and no error", s.Up, s.Latency, s.LastError)
 				}
 				if n := mini.CommandCount(); n > 60 {
 					t.Errorf("%d calls in a minute of idleness, want at most 60", n)
@@ -425,7 +425,7 @@ func TestIdleClientDetectsOutageAndRecovery(t *testing.T) {
 				down(w.Redis)
 				time.Sleep(5 * time.Second)
 				if s := c.Stats(); s.Up || s.LastError == nil {
-					t.Errorf("Stats 5s into the outage: up %v, error %v, want down and an error", s.Up, s.LastError)
+					t.Errorf("Stats 5s into the outage: Up = %v, error %v, want down and an error", s.Up, s.LastError)
 				}
 				time.Sleep(time.Minute)
 				if name == "killed" {
@@ -436,7 +436,7 @@ func TestIdleClientDetectsOutageAndRecovery(t *testing.T) {
 				}
 				time.Sleep(5 * time.Second)
 				if s := c.Stats(); !s.Up || s.LastError != nil {
-					t.Errorf("Stats 5s after the outage: up %v, error %v, want up and no error", s.Up, s.LastError)
+					t.Errorf("Stats 5s after the outage: Up = %v, error %v, want up and no error", s.Up, s.LastError)
 				}
 				c.Close()
 				var got []lockclient.EventType

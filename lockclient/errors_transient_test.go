@@ -103,7 +103,7 @@ func TestLossErrorSaysWhyRenewalWasRefused(t *testing.T) {
 		c.Close()
 		for _, got := range []string{fmt.Sprint(early), l.Err().Error(), event.Detail} {
 			if !strings.Contains(got, "cannot save") {
-				t.Errorf("%q does not name the refusal", got)
+				t.Errorf("error text = %q, want it to include Redis's reason \"cannot save\"", got)
 			}
 		}
 		if errors.Is(l.Err(), lockclient.ErrUnavailable) || event.Reason != "expired" {
@@ -242,11 +242,11 @@ func TestPingsContinueAfterUnansweredWriteProbe(t *testing.T) {
 		c := w.Client("a")
 		time.Sleep(time.Second)
 		if !probed.Load() || !c.Stats().Up {
-			t.Fatalf("want an answered ping and then a write probe: probed %v, %+v", probed.Load(), c.Stats())
+			t.Fatalf("write probe sent = %v, Stats = %+v; want a probe sent and Redis up", probed.Load(), c.Stats())
 		}
 		time.Sleep(10 * time.Second)
 		if c.Stats().Up {
-			t.Error("no ping has noticed that Redis hangs")
+			t.Error("the client's pings did not detect that Redis hangs")
 		}
 	})
 }

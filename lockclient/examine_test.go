@@ -52,7 +52,7 @@ func TestExamine(t *testing.T) {
 	for _, when := range []string{"before", "after"} {
 		_, err = waiter.Acquire(t.Context(), "demo")
 		if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
-			t.Errorf("a waiter that queues %s the refusal: got %v, want %q", when, err, lockclient.CausePermission)
+			t.Errorf("Acquire %s Redis refused the subscription = %v, want %q", when, err, lockclient.CausePermission)
 		}
 	}
 }
@@ -83,10 +83,10 @@ func TestExamineCountsKeys(t *testing.T) {
 		s.Do("CONFIG", "SET", "maxmemory", tt.maxmemory)
 		got, err := lockclient.Examine(t.Context(), cfg)
 		if (err == nil) != tt.works || (got.Keys != nil) != tt.keysCounted {
-			t.Fatalf("with %s: got %+v, %v, want %+v", tt.maxmemory, got.Keys, err, tt)
+			t.Fatalf("with maxmemory %s: Examine's key counts = %+v, error %v, want %+v", tt.maxmemory, got.Keys, err, tt)
 		}
 		if k := got.Keys; k != nil && (k.Fences < 1000 || k.PermanentFences < 990 || k.Others != 1 || k.Partial) {
-			t.Errorf("with %s: got %+v, want 1000 fences without an expiry and one other key", tt.maxmemory, k)
+			t.Errorf("with maxmemory %s: key counts = %+v, want 1000 fences without an expiry and one other key", tt.maxmemory, k)
 		}
 	}
 }

@@ -98,7 +98,7 @@ func TestIdleLocksLeaveNoKeys(t *testing.T) {
 			t.Errorf("keys in Redis = %v, want none", keys)
 		}
 		if fence := locktest.Hold(t, w.Client("b"), "order/49").Fence(); fence <= last {
-			t.Errorf("fence %d after %d, want a higher fence", fence, last)
+			t.Errorf("fence = %d, want it above the previous fence %d", fence, last)
 		}
 	})
 }

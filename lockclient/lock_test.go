@@ -168,7 +168,7 @@ func TestSharedHoldsRenewAndExpireIndependently(t *testing.T) {
 			t.Errorf("the waiter got the lock %v after the other hold expired, want within 10ms", d)
 		}
 		if info := locktest.Must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")); len(info.Holders) != 2 {
-			t.Errorf("Inspect = %+v, want the one that is kept and the next", info.Holders)
+			t.Errorf("holders = %+v, want 2: the renewed holder and the former waiter", info.Holders)
 		}
 		if left := w.Admin().PTTL(t.Context(), "peer:{demo}:h").Val(); left <= 0 || left > time.Hour {
 			t.Errorf("Redis keeps the holds for %v, want an hour at most", left)
@@ -248,7 +248,7 @@ func TestCancelWhileWaitingLeavesTheQueue(t *testing.T) {
 				}
 				l.Release(t.Context())
 				if s := b.Stats(); s.Waiting != 0 || s.Held != 0 {
-					t.Errorf("Stats: waiting %d, held %d, want none", s.Waiting, s.Held)
+					t.Errorf("Stats: Waiting = %d, Held = %d, want none", s.Waiting, s.Held)
 				}
 			})
 		})
@@ -303,7 +303,7 @@ func TestCloseReleasesLocksAndEndsWaits(t *testing.T) {
 		waiting := locktest.AcquireInBackground(t, a, "theirs")
 		next := locktest.AcquireInBackground(t, b, "demo")
 		if s := a.Stats(); s.Held != 2 || s.Waiting != 1 {
-			t.Errorf("Stats: held %d, waiting %d, want 2, 1", s.Held, s.Waiting)
+			t.Errorf("Stats: Held = %d, Waiting = %d, want 2, 1", s.Held, s.Waiting)
 		}
 		start := time.Now()
 		a.Close()

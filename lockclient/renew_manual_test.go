@@ -39,15 +39,15 @@ func TestManualRenewalKeepsTheLockOnlyWhileRenewed(t *testing.T) {
 			}
 		}
 		if renewed := a.Stats().Renewed; renewed != 8 {
-			t.Errorf("renewed %d times, want the 8 of the caller", renewed)
+			t.Errorf("the lock was renewed %d times, want only the caller's 8 renewals", renewed)
 		}
 		until := l.Deadline()
 		// With this TTL, the waiter's first heartbeat is not due for 30 seconds.
 		next := locktest.Must[*lockclient.Lock](t)(b.Acquire(ctx, "demo", lockclient.WithTTL(time.Hour)))
 		if early := time.Until(until); early > 0 {
-			t.Errorf("the next holder came %v early", early)
+			t.Errorf("the next holder got the lock %v before the previous lease expired", early)
 		} else if early < -time.Second-w.Slack {
-			t.Errorf("the next holder came %v late", -early)
+			t.Errorf("the next holder got the lock %v after the previous lease expired, want it promptly", -early)
 		}
 		if err := l.Renew(ctx); !errors.Is(err, lockclient.ErrLost) || !errors.Is(err, lockclient.ErrExpired) {
 			t.Errorf("Renew after the lease expired = %v, want ErrLost and ErrExpired", err)

@@ -66,7 +66,7 @@ func TestHandedOverLeaseIsExtendedPromptly(t *testing.T) {
 			}
 			time.Sleep(110 * time.Millisecond)
 			if left := time.Until(won.Lock.Deadline()); left < 2*time.Second {
-				t.Errorf("hold %d: %v left after 110 ms, want more than two thirds of 3 s", i+1, left)
+				t.Errorf("handover %d: the lease has %v left after 110ms, want at least 2s", i+1, left)
 			}
 			if err := won.Lock.Release(t.Context()); err != nil {
 				t.Fatal(err)

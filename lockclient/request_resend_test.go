@@ -196,7 +196,7 @@ func TestEveryMethodReportsLossAfterSuspension(t *testing.T) {
 			l := locktest.Hold(t, a, method)
 			l.Oversleep()
 			if !knows(l) {
-				t.Errorf("%s says that the lock is held", method)
+				t.Errorf("Lock.%s reports the lock as held after a suspension, want it lost", method)
 			}
 		}
 	})

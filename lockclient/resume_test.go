@@ -42,7 +42,7 @@ func TestResume(t *testing.T) {
 				t.Errorf("%s: TryAcquire of the resumed lock = %v, want ErrHeld", name, err)
 			}
 			if err := resumed.Release(ctx); err != nil {
-				t.Errorf("%s: release: %v", name, err)
+				t.Errorf("%s: Release failed: %v", name, err)
 			}
 			if _, err := next.Resume(ctx, name, "secret"); !errors.Is(err, lockclient.ErrNotHeld) {
 				t.Errorf("%s: Resume after Release = %v, want ErrNotHeld", name, err)

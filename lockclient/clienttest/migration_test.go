@@ -92,7 +92,7 @@ func takeTurns(ctx context.Context, t *testing.T, old tryLock, client *lockclien
 		t.Fatal(err)
 	}
 	if _, err := client.TryAcquire(ctx, "orders"); !errors.Is(err, lockclient.ErrHeld) {
-		t.Fatalf("while old code holds it: got %v, want ErrHeld", err)
+		t.Fatalf("acquiring a lock that the old library holds = %v, want ErrHeld", err)
 	}
 	releaseOnce := sync.OnceValue(release)
 	l, err := client.Acquire(ctx, "orders", lockclient.OnWait(func(lockclient.Waiting) {

@@ -111,7 +111,7 @@ func TestLocksWorkOverAUnixSocket(t *testing.T) {
 	at := func(cfg *lockclient.Config) { cfg.URL = "unix://" + filepath.Join(dir, "s") + "?db=3" }
 	useAll(t, s.Client(t, at), s.Client(t, at))
 	if n := s.Do("DBSIZE"); n != int64(0) {
-		t.Errorf("%v keys in database 0: db=3 was asked for", n)
+		t.Errorf("database 0 has %v keys, want none because the URL selects database 3", n)
 	}
 }
 
@@ -120,7 +120,7 @@ func moreRights(t *testing.T, lead string) []any {
 	t.Helper()
 	m := regexp.MustCompile(regexp.QuoteMeta(lead) + "[^+]*(\\+[^`]*)`").FindStringSubmatch(locktest.SecurityPage(t))
 	if m == nil {
-		t.Fatalf("the manual has no rights after %q", lead)
+		t.Fatalf("the manual lists no ACL permissions after %q", lead)
 	}
 	return locktest.Words(strings.Fields(m[1]))
 }
@@ -312,10 +312,10 @@ func TestLocksWorkOnRedisCluster(t *testing.T) {
 	for _, n := range nodes {
 		const clients = 5
 		if open := strings.Count(fmt.Sprint(n.Do("CLIENT", "LIST", "TYPE", "PUBSUB")), "addr="); open > 2*clients {
-			t.Errorf("%d subscriptions to %s, want one of each client", open, n.Addr)
+			t.Errorf("%d Pub/Sub connections are open to %s, want at most 2 per client", open, n.Addr)
 		}
 		if v := n.Do("DBSIZE"); v == int64(0) {
-			t.Errorf("no keys on %s", n.Addr)
+			t.Errorf("Cluster node %s has no keys, want locks on every node", n.Addr)
 		}
 	}
 }

@@ -43,7 +43,7 @@ func TestHolderWithDeadConnectionsKeepsItsLock(t *testing.T) {
 					want := w.TTL*2/3 - w.TTL*(eighths+1)/8 - w.TTL/500
 					t.Logf("%v of %v left at worst", worst, w.TTL)
 					if worst < want {
-						t.Errorf("the lease fell to %v of %v, want at least %v", worst, w.TTL, want)
+						t.Errorf("the remaining lease dropped to %v (TTL %v), want at least %v", worst, w.TTL, want)
 					}
 				})
 			})
@@ -165,7 +165,7 @@ func TestReplacedConnectionDiscardsUnsentCommands(t *testing.T) {
 			t.Fatal("test setup failed: the client opened no new connection")
 		}
 		if resets.Load() == 0 {
-			t.Error("SetLinger never reached the socket: the kernel goes on sending the acquire")
+			t.Error("SetLinger was not called on the replaced socket, so the kernel could still send the acquire request")
 		}
 	})
 }

@@ -52,13 +52,13 @@ func TestHolderLearnsOfLossBeforeTheNextGrant(t *testing.T) {
 					t.Fatal(won.Err)
 				}
 				if !at.Before(won.At) || !l.Deadline().Before(won.At) {
-					t.Errorf("lost at %v, deadline %v, next granted at %v: want them before it", at, l.Deadline(), won.At)
+					t.Errorf("the loss (at %v) and the old deadline (%v) must both precede the next grant (at %v)", at, l.Deadline(), won.At)
 				}
 				if early := won.At.Sub(at); early > w.TTL/50+w.TTL/100 {
 					t.Errorf("the loss was reported %v before the next grant, want at most 3%% of the TTL", early)
 				}
 				if won.Lock.Fence() <= l.Fence() {
-					t.Errorf("fence %d after %d, want a higher fence", won.Lock.Fence(), l.Fence())
+					t.Errorf("fence = %d, want it above the previous fence %d", won.Lock.Fence(), l.Fence())
 				}
 				if cause := context.Cause(l.Context()); !errors.Is(cause, lockclient.ErrLost) || !errors.Is(cause, lockclient.ErrExpired) {
 					t.Errorf("cause %v, want ErrLost and ErrExpired", cause)
@@ -69,7 +69,7 @@ func TestHolderLearnsOfLossBeforeTheNextGrant(t *testing.T) {
 				}
 				time.Sleep(w.TTL)
 				if !won.Lock.Valid() {
-					t.Errorf("the new holder was disturbed: %v", won.Lock.Err())
+					t.Errorf("the new holder lost its lock: %v", won.Lock.Err())
 				}
 			})
 		})
@@ -89,10 +89,10 @@ func TestStalledRedisExpiresHolderAndKeepsWaiter(t *testing.T) {
 		start := time.Now()
 		at := locktest.ReceiveWithin(t, time.Minute, "the loss", lost)
 		if at.Sub(start) > w.TTL {
-			t.Errorf("the loss was reported %v after the stall, want within %v", at.Sub(start), w.TTL)
+			t.Errorf("the loss was reported %v after Redis hung, want within %v", at.Sub(start), w.TTL)
 		}
 		if d := l.Deadline().Sub(start); d > w.TTL {
-			t.Errorf("the lock's deadline is %v after the stall, want within %v", d, w.TTL)
+			t.Errorf("the lock's deadline is %v after Redis hung, want within %v", d, w.TTL)
 		}
 		time.Sleep(2*w.TTL - time.Since(start))
 		w.Redis.Resume()
@@ -130,7 +130,7 @@ func TestEmptyRestartKeepsWaiterAndFenceOrder(t *testing.T) {
 			t.Fatal(won.Err)
 		}
 		if won.Lock.Fence() <= l.Fence() {
-			t.Errorf("fence %d after %d, want a higher fence", won.Lock.Fence(), l.Fence())
+			t.Errorf("fence = %d, want it above the previous fence %d", won.Lock.Fence(), l.Fence())
 		}
 		won.Lock.Release(t.Context())
 		other := locktest.ReceiveWithin(t, 5*time.Second, "the other", second)
@@ -168,11 +168,11 @@ func TestQuietAfterStartOutlastsTheOldLease(t *testing.T) {
 		t.Fatal(won.Err)
 	}
 	if at := locktest.ReceiveWithin(t, time.Second, "the loss", lost); !at.Before(won.At) || !l.Deadline().Before(won.At) {
-		t.Errorf("granted %v after the restart; lost after %v, deadline after %v, want the grant last",
+		t.Errorf("the next grant came %v after the restart, want it later than the loss (%v) and the old deadline (%v)",
 			won.At.Sub(restarted), at.Sub(restarted), l.Deadline().Sub(restarted))
 	}
 	if won.Lock.Fence() <= l.Fence() {
-		t.Errorf("fence %d after %d, want a higher fence", won.Lock.Fence(), l.Fence())
+		t.Errorf("fence = %d, want it above the previous fence %d", won.Lock.Fence(), l.Fence())
 	}
 }
 
@@ -207,7 +207,7 @@ func TestFencesIncreaseAcrossRedisClockJumps(t *testing.T) {
 				for range 3 {
 					l = locktest.Hold(t, a, "demo")
 					if l.Fence() <= fence {
-						t.Errorf("fence %d after %d, want a higher fence", l.Fence(), fence)
+						t.Errorf("fence = %d, want it above the previous fence %d", l.Fence(), fence)
 					}
 					fence = l.Fence()
 					next := locktest.AcquireInBackground(t, b, "demo")
@@ -329,7 +329,7 @@ func TestAcquireTakesOneRoundTrip(t *testing.T) {
 				t.Fatal(err)
 			}
 			if d := time.Since(start); d > rtt+5*time.Millisecond {
-				t.Errorf("wait %v: took %v, want one round trip of %v", wait, d, rtt)
+				t.Errorf("acquiring a free lock (wait = %v) took %v, want one round trip of %v", wait, d, rtt)
 			}
 			l.Release(t.Context())
 		}
@@ -640,7 +640,7 @@ func TestDeletedOrOverwrittenKeyLosesTheLock(t *testing.T) {
 				tamper(w)
 				locktest.ReceiveWithin(t, w.TTL, "the loss", lost)
 				if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) {
-					t.Errorf("release: %v, want ErrLost", err)
+					t.Errorf("Release = %v, want ErrLost", err)
 				}
 				_, err := a.TryAcquire(t.Context(), "demo")
 				var u *lockclient.UnavailableError
@@ -677,7 +677,7 @@ func TestForceRelease(t *testing.T) {
 		start := time.Now()
 		info := locktest.Must[lockclient.Info](t)(c.ForceRelease(t.Context(), "demo"))
 		if info.Holder == nil || info.Holder.Node != "a" || info.Fence != l.Fence() {
-			t.Errorf("ForceRelease = %+v, want the hold of a", info)
+			t.Errorf("ForceRelease = %+v, want client a as the evicted holder", info)
 		}
 		limit := 10*time.Millisecond + w.Slack
 		if d := locktest.ReceiveWithin(t, w.TTL, "the loss", lost).Sub(start); d > limit {
@@ -691,7 +691,7 @@ func TestForceRelease(t *testing.T) {
 			t.Errorf("the waiter's error = %v after %v, fence %d after %d, want a prompt grant with a higher fence", won.Err, won.At.Sub(start), won.Lock.Fence(), l.Fence())
 		}
 		if err := l.Release(t.Context()); !errors.Is(err, lockclient.ErrLost) {
-			t.Errorf("release: %v, want ErrLost", err)
+			t.Errorf("Release = %v, want ErrLost", err)
 		}
 		if !won.Lock.Valid() {
 			t.Error("the old holder's Release invalidated the new holder's lock")
@@ -736,7 +736,7 @@ func TestForceReleaseNotifiesAllSharedHolders(t *testing.T) {
 		time.Sleep(time.Second) // lets all clients subscribe
 		info := locktest.Must[lockclient.Info](t)(c.ForceRelease(t.Context(), "demo"))
 		if len(info.Holders) != 2 || info.ExpiresIn > w.TTL || info.ExpiresIn < w.TTL/2 {
-			t.Errorf("ForceRelease = %+v, want the holds of a and b", info)
+			t.Errorf("ForceRelease = %+v, want clients a and b as the evicted holders", info)
 		}
 		for _, l := range lost {
 			locktest.ReceiveWithin(t, 10*time.Millisecond, "the loss", l)

@@ -404,7 +404,7 @@ func (g guarantee) checkTurns(t *testing.T, c *lockCell) {
 		}
 	}
 	if g.waiters == keepTheirOrder && fences[0] > fences[1] {
-		t.Error("the second waiter came first")
+		t.Error("the second waiter got the lock before the first")
 	}
 }
 

@@ -55,7 +55,7 @@ func (p *proxyHolder) hold(ctx context.Context, l *lockclient.Lock, secret strin
 			break
 		}
 		if next.Fence() != l.Fence() {
-			p.w.T.Errorf("the hold with the fence %d was resumed with %d", l.Fence(), next.Fence())
+			p.w.T.Errorf("Resume changed the fence from %d to %d, want it unchanged", l.Fence(), next.Fence())
 		}
 		p.resumed++
 		l = next

@@ -80,7 +80,7 @@ func startContender(t *testing.T, h *history, url string, id int) (cmd *exec.Cmd
 		for lines.Scan() {
 			var l contenderReport
 			if err := json.Unmarshal(lines.Bytes(), &l); err != nil || l.Failed != "" {
-				t.Errorf("contender %d: %s %v", id, lines.Text(), err)
+				t.Errorf("contender %d reported a failure or invalid JSON: %s (decoding error: %v)", id, lines.Text(), err)
 				continue
 			}
 			h.add(operation{key: l.Key, client: id, begin: l.Begin, fence: l.Fence}, time.Unix(0, l.Call), time.Unix(0, l.Done))

@@ -325,7 +325,7 @@ func TestManaged(t *testing.T) {
 	for _, s := range append(nodes, primary, sentinel) {
 		for _, e := range locktest.Must[[]*redis.ACLLogEntry](t)(s.root.ACLLog(t.Context(), 1000).Result()) {
 			if strings.HasPrefix(e.Username, "manual") && e.Object != "info" { // INFO is optional for Examine
-				t.Errorf("the rights in the manual lack %s %s", e.Reason, e.Object)
+				t.Errorf("the manual's ACL lacks a permission for the %s %s", e.Reason, e.Object)
 			}
 		}
 	}
@@ -446,7 +446,7 @@ func TestManagedSecretsReplaced(t *testing.T) {
 		s.run("ACL SETUSER peer <OLD")
 	}()
 	if n := s.run("CLIENT KILL USER peer"); n == "0" {
-		t.Fatal("no connection was closed")
+		t.Fatal("test setup failed: CLIENT KILL closed no connection")
 	}
 	if err := l.Release(t.Context()); err != nil {
 		t.Fatal(err)

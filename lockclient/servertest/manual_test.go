@@ -29,7 +29,7 @@ func stepsIn(t *testing.T, page, heading string, n int) []string {
 	section, _, _ = strings.Cut(section, "\n## ")
 	blocks := regexp.MustCompile(`(?m)(^    .*\n)+`).FindAllString(section, -1)
 	if len(blocks) != n {
-		t.Fatalf("%s, %q has %d blocks, and this test runs %d", page, heading, len(blocks), n)
+		t.Fatalf("page %s, section %q has %d code blocks, want the %d that this test runs", page, heading, len(blocks), n)
 	}
 	return blocks
 }
@@ -164,7 +164,7 @@ func TestManualStepsForSentinel(t *testing.T) {
 	if err := held.Renew(t.Context()); primary.Since("7.0") {
 		wantCause(t, "a renewal", err, lockclient.CauseReadOnly)
 	} else if err != nil {
-		t.Errorf("the manual says that Redis 6 goes on renewing: %v", err)
+		t.Errorf("Renew on Redis 6 without a replica = %v, want nil as the manual says", err)
 	}
 	if !held.Valid() {
 		t.Error(held.Err())

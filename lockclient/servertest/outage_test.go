@@ -34,7 +34,7 @@ func TestHoldersOutliveAnOutage(t *testing.T) {
 					for start := time.Now(); time.Since(start) < ttl; time.Sleep(step) {
 						for i, l := range locks {
 							if left := time.Until(l.Deadlines(grace).Kill); left < grace {
-								t.Fatalf("after %v holder %d has %v left, so its command gets TERM", time.Since(start), i, left)
+								t.Fatalf("after %v, the lease of holder %d has only %v left, so its command would get TERM", time.Since(start), i, left)
 							}
 						}
 					}

@@ -355,7 +355,7 @@ func TestOwnClientsWaitForASlowReplica(t *testing.T) {
 			c := locktest.Started(t, cfg)
 			wg.Go(func() {
 				if _, err := c.Acquire(t.Context(), fmt.Sprint(kind.name, lazy)); !strings.Contains(fmt.Sprint(err), want) {
-					t.Errorf("%s, behind a proxy %v: got %v, want %s", kind.name, lazy, err, want)
+					t.Errorf("%s (behind a proxy = %v): Acquire = %v, want %s", kind.name, lazy, err, want)
 				}
 			})
 		}
@@ -389,7 +389,7 @@ func TestOwnClientForWrongServerKindFails(t *testing.T) {
 	t.Parallel()
 	node := locktest.Started(t, lockclient.Config{Redis: threePrimaries(t)[0].Admin()})
 	if _, err := node.List(t.Context()); !strings.Contains(fmt.Sprint(err), "redis.ClusterClient") {
-		t.Errorf("List at one node of a Cluster: got %v, want the fix", err)
+		t.Errorf("List on a single Cluster node = %v, want an error that suggests redis.ClusterClient", err)
 	}
 	rdb := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: []string{startFailoverSet(t).sentinel.Addr}, ReplicaOnly: true})
 	t.Cleanup(func() { rdb.Close() })
@@ -460,7 +460,7 @@ func TestClosedOwnClientReportsErrClosed(t *testing.T) {
 		rdb.Close()
 		time.Sleep(5 * time.Second)
 		if s := c.Stats(); s.Up || !strings.Contains(fmt.Sprint(s.LastError), "Config.Redis is closed") {
-			t.Errorf("got up %v and %v, want down and the reason", s.Up, s.LastError)
+			t.Errorf("Stats: Up = %v, LastError = %v, want false and an error with the reason", s.Up, s.LastError)
 		}
 		if _, err := c.Acquire(t.Context(), "other"); !errors.Is(err, lockclient.ErrClosed) || !strings.Contains(err.Error(), "Config.Redis is closed") {
 			t.Errorf("Acquire = %v, want ErrClosed and the reason", err)
@@ -476,7 +476,7 @@ func TestNilLockIsNotHeld(t *testing.T) {
 	<-l.Lost()
 	for i, err := range []error{l.Release(t.Context()), l.Renew(t.Context()), l.AtLeast(time.Second), l.Err(), l.RenewErr(), context.Cause(l.Context())} {
 		if !errors.Is(err, lockclient.ErrNotHeld) {
-			t.Errorf("call %d: got %v, want ErrNotHeld", i, err)
+			t.Errorf("method %d of a nil Lock returned %v, want ErrNotHeld", i, err)
 		}
 	}
 	if l.Valid() || l.Name() != "" || l.Fence() != 0 || l.TTL() != 0 || !l.Deadline().IsZero() || !l.Handle().IsZero() || l.Deadlines(0) != (lockclient.Deadlines{}) {

@@ -61,7 +61,7 @@ func TestEachAttemptHasItsOwnArguments(t *testing.T) {
 		rdb.AddHook(inPlacePrefix{})
 		locktest.Hold(t, w.Client("a", locktest.WithRedisClient(rdb)), "demo")
 		if got := fmt.Sprint(w.Admin().Keys(t.Context(), "*{demo}").Val()); got != "[app:peer:{demo}]" {
-			t.Errorf("got the keys %s, want one prefix", got)
+			t.Errorf("keys in Redis = %s, want the prefix app: applied exactly once", got)
 		}
 	})
 }
@@ -80,7 +80,7 @@ func TestCallsSurviveClosedPooledConnections(t *testing.T) {
 			l := locktest.Hold(t, c, "demo")
 			spoil()
 			if err := l.Release(t.Context()); err != nil {
-				t.Errorf("release: %v", err)
+				t.Errorf("Release failed: %v", err)
 			}
 			locktest.Hold(t, c, "demo")
 			spoil()
@@ -103,7 +103,7 @@ func TestLockSurvivesSilentlyDroppedPoolConnections(t *testing.T) {
 			start := time.Now()
 			locktest.Hold(t, c, "other")
 			if time.Since(start) > 3*time.Second {
-				t.Errorf("acquired after %v, want only one attempt to be lost", time.Since(start))
+				t.Errorf("acquiring took %v, want at most 3s (one timed-out attempt)", time.Since(start))
 			}
 			time.Sleep(2 * w.TTL)
 			if !l.Valid() {
@@ -168,7 +168,7 @@ func TestLocksUsePipelinePoolAtMaxActiveConns(t *testing.T) {
 		return s.Client(t, locktest.WithRedisClient(rdb), locktest.WithMinuteTTL)
 	}
 	if err := locktest.Hold(t, exhaustedClient(0), "demo").Release(t.Context()); err != nil {
-		t.Errorf("release: %v", err)
+		t.Errorf("Release failed: %v", err)
 	}
 	_, err := exhaustedClient(-1).TryAcquire(t.Context(), "demo")
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || !strings.Contains(u.Fix, "MaxActiveConns") {
@@ -221,7 +221,7 @@ func TestBurstsReuseConnections(t *testing.T) {
 			wg.Wait()
 		}
 		if n := f.Dialled(); n > 8 {
-			t.Errorf("%d connections, want 8 at most", n)
+			t.Errorf("the client opened %d connections, want at most 8", n)
 		}
 	})
 }
@@ -229,6 +229,6 @@ func TestBurstsReuseConnections(t *testing.T) {
 func TestMissingWaitCommandErrorNamesWaitReplicas(t *testing.T) {
 	c := locktest.StartRedis(t, "--rename-command", "wait", "").Client(t, oneReplica)
 	if _, err := c.TryAcquire(t.Context(), "demo"); !strings.Contains(fmt.Sprint(err), "Config.WaitReplicas") {
-		t.Errorf("TryAcquire = %v, want the name of the setting", err)
+		t.Errorf("TryAcquire = %v, want an error that names the WaitReplicas setting", err)
 	}
 }

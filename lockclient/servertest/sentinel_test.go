@@ -166,7 +166,7 @@ func TestSentinelFailoverGrantsAHigherFence(t *testing.T) {
 	}
 	if p.sentinel.Since("6.2") {
 		if denied := fmt.Sprint(p.sentinel.Do("ACL", "LOG")); strings.Contains(denied, "looker") {
-			t.Errorf("the Sentinel refused something: %s", denied)
+			t.Errorf("the Sentinel's ACL log shows a denied request from the client, want none: %s", denied)
 		}
 	}
 }
@@ -195,14 +195,14 @@ func TestSentinelClientsLeaveAWritableOldPrimary(t *testing.T) {
 	})
 	time.Sleep(ttl + ttl/4)
 	if s := fmt.Sprint(p.primary.Do("INFO", "replication")); !strings.Contains(s, "role:master") {
-		t.Fatalf("the old primary has been demoted: %s", s)
+		t.Fatalf("test setup failed: the old primary was already demoted: %s", s)
 	}
 	if err := l.Err(); err != nil {
 		t.Errorf("the holder's Err() = %v, want nil", err)
 	}
 	c := p.primary.Client(t, at)
 	if second, err := c.TryAcquire(t.Context(), "demo"); err == nil {
-		t.Errorf("two hold the lock: fences %d and %d", l.Fence(), second.Fence())
+		t.Errorf("two clients hold the lock at once, with the fences %d and %d", l.Fence(), second.Fence())
 	}
 	if err := l.Release(t.Context()); err != nil {
 		t.Error(err)

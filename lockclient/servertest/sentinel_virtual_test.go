@@ -118,7 +118,7 @@ func (w *sentinelEnv) uses(c *lockclient.Client, want *testredis.Simulated) time
 		w.T.Fatal(err)
 	}
 	if !want.Mini().Exists("peer:{demo}") {
-		w.T.Fatalf("the lock is not at %s", want.Addr())
+		w.T.Fatalf("the lock's key is missing from the expected primary %s", want.Addr())
 	}
 	if err := l.Release(w.T.Context()); err != nil {
 		w.T.Fatal(err)
@@ -246,7 +246,7 @@ func TestSpareSentinels(t *testing.T) {
 		alone(false)
 		time.Sleep(2 * time.Minute)
 		if n := w.a.Mini().CommandCount(); n > 0 || w.questions()[0] == 0 {
-			t.Errorf("%d commands went to the old primary, or its Sentinel was not asked", n)
+			t.Errorf("the old primary received %d commands, want 0 and at least one query to the restarted Sentinel", n)
 		}
 
 		// That Sentinel is reconfigured to run alone, while the retired ones keep running.

@@ -127,7 +127,7 @@ func TestForeignValueErrorNamesTheKey(t *testing.T) {
 					t.Errorf("the waiter's Acquire = %v, want %q", won.Err, lockclient.CauseWrongType)
 				}
 				if st := b.Stats(); !st.Up || st.Waiting != 0 {
-					t.Errorf("Stats: up %v, waiting %d, want true, 0", st.Up, st.Waiting)
+					t.Errorf("Stats: Up = %v, Waiting = %d, want true, 0", st.Up, st.Waiting)
 				}
 			})
 		})

@@ -113,7 +113,7 @@ func TestSuspendedHolderLosesLockAndIsFencedOff(t *testing.T) {
 	}
 	time.Sleep(300 * time.Millisecond)
 	if info := locktest.Must[lockclient.Info](t)(c.Inspect(t.Context(), "demo")); !l.Valid() || info.Fence != l.Fence() || info.Holder == nil {
-		t.Errorf("the new hold was disturbed: %v, %+v", l.Err(), info)
+		t.Errorf("the new holder's Err() = %v and Inspect = %+v, want the lock still held", l.Err(), info)
 	}
 }
 

@@ -141,7 +141,7 @@ func TestSwitchoverKeepsOneHolderAtATime(t *testing.T) {
 				for i := range 4 {
 					began := time.Now()
 					if err := l.Release(t.Context()); err != nil {
-						t.Errorf("release of %d: %v", i, err)
+						t.Errorf("Release by holder %d failed: %v", i, err)
 					}
 					next := locktest.ReceiveWithin(t, time.Minute, fmt.Sprint("turn ", i+1), turns)
 					if next.Err != nil {
@@ -150,7 +150,7 @@ func TestSwitchoverKeepsOneHolderAtATime(t *testing.T) {
 					t.Logf("waiter %d after %v", next.waiter+1, next.At.Sub(began))
 					select {
 					case other := <-turns:
-						t.Fatalf("waiters %d and %d have the lock", next.waiter+1, other.waiter+1)
+						t.Fatalf("waiters %d and %d hold the lock at the same time", next.waiter+1, other.waiter+1)
 					case <-time.After(50 * time.Millisecond):
 					}
 					// Right after the switch, a waiter that finds the new primary first may

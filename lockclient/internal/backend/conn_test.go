@@ -40,6 +40,6 @@ func TestAbandonedDialDoesNotFailTheNextCall(t *testing.T) {
 		time.Sleep(time.Millisecond)
 	}
 	if err := rdb.Ping(t.Context()).Err(); err != nil {
-		t.Errorf("next call: %v", err)
+		t.Errorf("the call after the cancelled dial failed: %v", err)
 	}
 }

@@ -29,11 +29,11 @@ func TestReadmeListsEachReplyUnderItsAction(t *testing.T) {
 		wrongAction := ok && action != r.action
 		missing := !ok && isCode
 		if wrongAction || missing {
-			t.Errorf("%s: its action is %d; listed in the README: %v, under %d", prefix, r.action, ok, action)
+			t.Errorf("reply %s has action %d in the code, but the README differs (listed = %v, action %d)", prefix, r.action, ok, action)
 		}
 		delete(listed, prefix)
 	}
 	if len(listed) > 0 {
-		t.Errorf("only in the README: %v", listed)
+		t.Errorf("the README lists replies that the code does not handle: %v", listed)
 	}
 }

@@ -71,7 +71,7 @@ func TestPasswordInURLIsNeverShown(t *testing.T) {
 					t.Errorf("parseURL(%s) failed: %v", raw, err)
 				}
 				if err == nil && (address(opt) != addr || opt.Password+opt.SentinelPassword != password) {
-					t.Errorf("%s: dials %s with %q, want the URL's address and password", raw, address(opt), opt.Password+opt.SentinelPassword)
+					t.Errorf("%s: parsed address = %s and password = %q, want those in the URL", raw, address(opt), opt.Password+opt.SentinelPassword)
 				}
 			}
 		}

@@ -34,7 +34,7 @@ func TestHolderSchedulesRenewals(t *testing.T) {
 		settled = false
 		step.do()
 		if renew != step.renew || settled != step.settled || !h.WakeAt().Equal(at(step.wake).Time) || h.ValidUntil != at(step.until) {
-			t.Fatalf("%s: renew %v, settled %v, wake at %v, until %v, want %+v", step.what, renew, settled, h.WakeAt().Sub(at(0).Time), h.ValidUntil.Sub(at(0)), step)
+			t.Fatalf("%s: renew = %v, settled = %v, WakeAt = %v, ValidUntil = %v, want %+v", step.what, renew, settled, h.WakeAt().Sub(at(0).Time), h.ValidUntil.Sub(at(0)), step)
 		}
 	}
 	if suspended := (Moment{at(7000).Time, 11 * time.Second}); h.Valid(suspended) {
@@ -52,11 +52,11 @@ func TestWaiterAcceptsOnlyAFreshGrant(t *testing.T) {
 		w := Waiter{Claim: 4 * time.Second}
 		w.RecordAnswer(at(1), at(0), QueueState{Position: 1, Fence: 7, ExpiresIn: time.Second})
 		if d, _ := w.NextHeartbeat(at(1)); d != 1002*time.Millisecond {
-			t.Errorf("a heartbeat in %v, want one just after the hold ends", d)
+			t.Errorf("NextHeartbeat = %v, want 1.002s, just after the holder's lease expires", d)
 		}
 		w.RecordGrant(Grant{Fence: tt.fence})
 		if g, ask := w.Next(at(tt.now)); (g.Fence != 0) != tt.take || ask != tt.ask {
-			t.Errorf("%+v: Next = %+v, ask %v, want the case's take and ask", tt, g, ask)
+			t.Errorf("case %+v: Next = %+v, %v, want a grant only if take is set, and a second result equal to ask", tt, g, ask)
 		}
 	}
 }

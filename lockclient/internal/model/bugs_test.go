@@ -101,7 +101,7 @@ func TestModelCatchesPlantedScriptBugs(t *testing.T) {
 		}
 		switch {
 		case differ == nil:
-			t.Errorf("%s, in %s: not caught by %d traces", bug.what, bug.file, n)
+			t.Errorf("the planted bug \"%s\" in %s was not caught by %d traces", bug.what, bug.file, n)
 			continue
 		case n > len(witnesses):
 			chance++

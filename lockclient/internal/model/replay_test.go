@@ -118,7 +118,7 @@ func source(t testing.TB, file string, bug *scriptBug) string {
 	text := string(b)
 	if bug != nil && bug.file == file {
 		if n := strings.Count(text, bug.old); n != 1 {
-			t.Fatalf("%s: %q is in it %d times, want once: fix the table", file, bug.old, n)
+			t.Fatalf("%s contains %q %d times, want once: fix the table of planted bugs", file, bug.old, n)
 		}
 		text = strings.Replace(text, bug.old, bug.new, 1)
 	}

@@ -185,7 +185,7 @@ func TestFenceWorksWithoutSetGetOption(t *testing.T) {
 	for _, want := range []string{"3599090000", "3599090001"} { // the clock is frozen
 		locktest.Must[any](t)(s.rdb.Eval(t.Context(), acquire, scenarioKeys, "a/1", 900, "m", "x 0 0 p a").Result())
 		if got, _ := s.mini.Get("f"); got != want || s.mini.TTL("f") != locktest.FenceLife {
-			t.Errorf("fence %s for %v, want %s for %v", got, s.mini.TTL("f"), want, locktest.FenceLife)
+			t.Errorf("fence key = %s with TTL %v, want %s with TTL %v", got, s.mini.TTL("f"), want, locktest.FenceLife)
 		}
 		s.mini.Del("lock")
 	}

@@ -118,7 +118,7 @@ func FuzzDecodeMessage(f *testing.F) {
 		want := Message{Kind: KindGrant, ID: "a/b/1", Fence: 5, Since: 6, Claim: 7 * time.Millisecond, Key: KeysOf("peer:", s).Lock}
 		got, ok := DecodeMessage("grant a/b/1 5 6 7 " + want.Key)
 		if name, named := NameOf("peer:", got.Key); !ok || got != want || !named || name != s {
-			t.Errorf("a grant of %q: got %+v, %v, for %q, %v, want the encoded message and name", s, got, ok, name, named)
+			t.Errorf("grant for lock %q: DecodeMessage = %+v, %v and NameOf = %q, %v, want the original message and name", s, got, ok, name, named)
 		}
 	})
 }

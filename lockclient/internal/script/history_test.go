@@ -88,7 +88,7 @@ func TestCrashLoopKeepsTheLastSuccessAndOtherNames(t *testing.T) {
 		t.Errorf("the total is %s, and the sizes add up to %v, want them equal and within MaxBytes", total, sum)
 	}
 	if loop := h.exitCodes("loop"); len(loop) == 10 || !slices.Contains(loop, 0) {
-		t.Errorf("the first loop has %v, want it shortened, with its success", loop)
+		t.Errorf("exit codes of the job \"loop\" = %v, want fewer than 10, including the success", loop)
 	}
 	if got := h.exitCodes("nightly"); len(got) != 3 {
 		t.Errorf("exit codes of nightly = %v, want all 3 runs", got)
