@@ -98,7 +98,7 @@ func TestAgentLogsToTheJournal(t *testing.T) {
 			_ = cmd.Wait()
 			got, _ := os.ReadFile(journal.Name())
 			if code := cmd.ProcessState.ExitCode(); code != wantCode || !regexp.MustCompile(tt.want).Match(got) {
-				t.Fatalf("exit %d with %q, want %d with %s", code, got, wantCode, tt.want)
+				t.Fatalf("exit status %d and log %q, want %d and a match for %s", code, got, wantCode, tt.want)
 			}
 			for line := range strings.Lines(string(got)) {
 				if name == "json" && !json.Valid([]byte(line[len("<4>"):])) {

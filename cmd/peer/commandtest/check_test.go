@@ -155,7 +155,7 @@ services:
 	canary := regexp.MustCompile(`(CANARY|canary).{0,80}`)
 	for what, text := range said {
 		if found := canary.FindString(text); found != "" || text == "" {
-			t.Errorf("%s shows a secret, or nothing: %s", what, found)
+			t.Errorf("%s is empty or contains a secret: %s", what, found)
 		}
 	}
 	if shown := said["peer [config show --running -o yaml]"]; !strings.Contains(shown, "X-Key") {

@@ -49,7 +49,7 @@ func TestDockerfile(t *testing.T) {
 		got := findLines(t, file, c.pattern)[0]
 		want := findLines(t, c.other, c.there)[0]
 		if got != want {
-			t.Errorf("%s is %s, but %s has %s", c.pattern, got, c.other, want)
+			t.Errorf("the Dockerfile's value for %s is %s, but %s has %s; want them equal", c.pattern, got, c.other, want)
 		}
 	}
 

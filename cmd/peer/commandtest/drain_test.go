@@ -39,6 +39,6 @@ func TestDrainWaitsForCommand(t *testing.T) {
 	testenv.Eventually(t, "a leader that ignores drains runs", exists("leads"))
 	code, _, said = runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1m")
 	if code != 0 || !exists("ended")() || !strings.Contains(said, "a still holds plain:") {
-		t.Errorf("peer drain: exit status %d, want 0 after COMMAND has ended, and a note about the lock plain: %s", code, said)
+		t.Errorf("peer drain: exit status %d, want 0 after COMMAND has exited, and a note that the lock \"plain\" is still held: %s", code, said)
 	}
 }

@@ -132,7 +132,7 @@ func TestElectShards(t *testing.T) {
 			}
 		}
 		if n != 0 {
-			t.Errorf("%s: %d moves more than needed", what, -n)
+			t.Errorf("%s: the number of shard moves is off by %d", what, -n)
 		}
 	}
 	all := map[string]int{"a": 2, "b": 2, "c": 2}
@@ -158,7 +158,7 @@ func TestElectShards(t *testing.T) {
 	moves("killed workers", 6, all)
 	for i := range terms {
 		if terms[i].fence != killed[i].fence {
-			t.Errorf("shard %d was not started again under its lock", i)
+			t.Errorf("shard %d has a new fence, want its worker restarted under the same lock", i)
 		}
 	}
 
@@ -202,7 +202,7 @@ func TestExampleLeaderBehindHAProxy(t *testing.T) {
 	startTool(t, haproxy, "-db", "-f", cfg)
 	awaitBackends(t, addr, "a")
 	if now := e.awaitOwners("b", map[string]int{"a": 1}); now[0] != first[0] {
-		t.Errorf("%+v has yielded without an undrained candidate, to %+v", first, now)
+		t.Errorf("the leader changed from %+v to %+v, want no change while all candidates are drained", first, now)
 	}
 	e.runPeer("b", "undrain")
 	e.runPeer("a", "drain")

@@ -60,7 +60,7 @@ func TestHUPRestartMovesNoShard(t *testing.T) {
 	var want []string
 	for i, now := range e.awaitOwners("a", spread) {
 		if now.host != before[i].host || now.fence != before[i].fence || now.pid == before[i].pid {
-			t.Errorf("shard %d had %+v, and has %+v, want only a new process", i, before[i], now)
+			t.Errorf("shard %d changed from %+v to %+v, want only its process to change", i, before[i], now)
 		}
 		want = append(want, fmt.Sprint(now.host, "/", i))
 	}
@@ -68,7 +68,7 @@ func TestHUPRestartMovesNoShard(t *testing.T) {
 	slices.Sort(got)
 	slices.Sort(want)
 	if !slices.Equal(got, want) {
-		t.Errorf("got the starts %v, want %v", got, want)
+		t.Errorf("worker starts = %v, want %v", got, want)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestHUPRestartKeepsTheLeader(t *testing.T) {
 			_ = q.Process.Signal(syscall.SIGHUP)
 			_ = p.Process.Signal(syscall.SIGHUP)
 			if second := e.awaitRunningOn(0, leader, first); second.fence != first.fence {
-				t.Errorf("%+v follows %+v, want the same fence", second, first)
+				t.Errorf("leader after the restart = %+v, before = %+v, want the same fence", second, first)
 			}
 			_ = p.Process.Signal(syscall.SIGTERM)
 			e.awaitRunningOn(0, standby, term{})
@@ -188,7 +188,7 @@ func TestStopTimeout(t *testing.T) {
 		time.Sleep(3200 * time.Millisecond) // outlast the current lease
 		touch(t, d.path+".end")
 		if p.code() != 7 || len(d.lines()) != 2 {
-			t.Errorf("code %d after %v, want 7 after one TERM: %s", p.code(), d.lines(), &p.errOut)
+			t.Errorf("exit status %d and COMMAND's log %v, want 7 and exactly one TERM: %s", p.code(), d.lines(), &p.errOut)
 		}
 	})
 	t.Run("ends with KILL", func(t *testing.T) {

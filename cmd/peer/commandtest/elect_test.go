@@ -136,7 +136,7 @@ func TestElectCampaignsAgainAfterAFailure(t *testing.T) {
 		t.Errorf("exit status %d, want 0: %s", got, &p.errOut)
 	}
 	if n := len(d.lines()); n != 3 || d.awaitFence(1) >= d.awaitFence(3) {
-		t.Errorf("fences %v, want 3", d.lines())
+		t.Errorf("recorded fences = %v, want 3 of them", d.lines())
 	}
 	if n := strings.Count(p.errOut.String(), "COMMAND ended with 4; retrying in"); n != 2 {
 		t.Errorf("stderr = %s, want two retry messages", &p.errOut)
@@ -384,7 +384,7 @@ func TestElectRefuses(t *testing.T) {
 	} {
 		p := peerElect(t, r, c.args...)
 		if got := p.run(); got != c.want || !strings.Contains(p.errOut.String(), c.says) {
-			t.Errorf("%q: got code %d, %s; want %d that says %q", c.args, got, &p.errOut, c.want, c.says)
+			t.Errorf("%q: exit status %d, stderr: %s; want %d and a message with %q", c.args, got, &p.errOut, c.want, c.says)
 		}
 	}
 }

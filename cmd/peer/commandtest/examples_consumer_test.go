@@ -131,7 +131,7 @@ func TestExampleShardedConsumer(t *testing.T) {
 
 	got := m.query(20, "SELECT count(*), count(DISTINCT message), min(result) FROM results")
 	if want := fmt.Sprint(m.sent, m.sent, " TEXT"); got != want {
-		t.Errorf("results, messages and text: got %s, want %s", got, want)
+		t.Errorf("row count, distinct messages and result text = %s, want %s", got, want)
 	}
 	const disorder = `SELECT count(*) FROM results x JOIN results y
 		ON x.shard = y.shard AND x.rowid < y.rowid AND (x.fence > y.fence OR x.message > y.message)`

@@ -61,7 +61,7 @@ func TestExampleHTTPLockDeadline(t *testing.T) {
 				t.Run(language+"/"+tt.name, func(t *testing.T) {
 					p := httpLockClient(t, s.Listener.Addr().String(), language, "x", "sh", "-c", tt.command)
 					if code := p.run(); code != tt.code || p.out.String() != tt.prints {
-						t.Errorf("code %d and %q, want %d and %q: %s", code, &p.out, tt.code, tt.prints, &p.errOut)
+						t.Errorf("exit status %d and stdout %q, want %d and %q: %s", code, &p.out, tt.code, tt.prints, &p.errOut)
 					}
 				})
 			})

@@ -115,7 +115,7 @@ func TestRollingRestartWaitsForAWarning(t *testing.T) {
 		cmd.Env = append(os.Environ(), socket, "PAUSE=0", "MIN_HEALTHY=0", "RESTART=echo restarted", "HEALTH="+web.URL)
 		out, _ := cmd.CombinedOutput()
 		if !strings.Contains(string(out), tt.want) {
-			t.Errorf("local %s, other %s: got %q, want %q", tt.local, tt.other, out, tt.want)
+			t.Errorf("local instance %s, other instance %s: restart-web printed %q, want %q", tt.local, tt.other, out, tt.want)
 		}
 	}
 }

@@ -246,7 +246,7 @@ func TestExampleHAProxy(t *testing.T) {
 	for got := []string{"nobody"}; slices.Contains(got, "nobody"); { // until HAProxy is listening
 		got = respondingBackends(addr)
 		if slices.Contains(got, "503 Service Unavailable") {
-			t.Fatal("the first requests fail")
+			t.Fatal("HAProxy returned 503 right after it started, want a backend's response")
 		}
 	}
 }
@@ -354,7 +354,7 @@ func TestExampleHAProxyFindsManyInstances(t *testing.T) {
 			for range 3 { // wait through three more DNS lookups
 				time.Sleep(time.Second)
 				if now := addressed(); now != first {
-					t.Fatalf("servers changed though nothing did:\n%s\n%s", first, now)
+					t.Fatalf("HAProxy's server list changed although no instance did:\n%s\n%s", first, now)
 				}
 			}
 		})
@@ -681,7 +681,7 @@ func TestRollingRestartChecksOtherInstancesFirst(t *testing.T) {
 		t.Error("the script did not restart an instance that is already out of rotation")
 	}
 	if _, out, _ := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, "services", "-o", "json", "web"); !strings.Contains(out, `"draining":true`) {
-		t.Errorf("the operator's drain has ended: %s", out)
+		t.Errorf("the script undid the operator's drain, want the instance still draining: %s", out)
 	}
 	// Simulate an agent that has not joined yet: listing services fails, but draining works.
 	syscall.ForkLock.RLock() // copyExample explains the lock

@@ -64,6 +64,6 @@ func TestLockSucceedsIfTheAgentHasNoHistory(t *testing.T) {
 		t.Errorf("exit status %d, want 0 and no stderr: %s", code, &p.errOut)
 	}
 	if n := reports.Load(); n < 1 || n > 2 {
-		t.Errorf("%d reports, want the start and the end at most", n)
+		t.Errorf("the agent received %d history reports, want 1 or 2", n)
 	}
 }

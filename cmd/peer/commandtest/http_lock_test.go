@@ -125,7 +125,7 @@ func TestClientsInFourLanguagesShareOneQueue(t *testing.T) {
 		in, fence, _ := strings.Cut(lines[2*i], "-in-")
 		n, err := strconv.ParseUint(fence, 10, 64)
 		if in != who || err != nil || n <= last || lines[2*i+1] != who+"-out" {
-			t.Errorf("turn %d: %v after fence %d, want %s", i+1, lines[2*i:2*i+2], last, who)
+			t.Errorf("holder %d logged %v after fence %d, want %s to enter and leave with a higher fence", i+1, lines[2*i:2*i+2], last, who)
 		}
 		last = n
 	}

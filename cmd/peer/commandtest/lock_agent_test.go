@@ -208,7 +208,7 @@ func TestLockUsesTheSameRedisAsTheAgent(t *testing.T) {
 		}
 		defer c.Close()
 		if got := fmt.Sprint(inspect(t, c, "free").Fence); got != fence {
-			t.Errorf("lock %v with %q: fence %s, want %s, that of the Redis of the %s", args, env, fence, got, want)
+			t.Errorf("peer lock %v with %q: fence = %s, want %s from the Redis server of the %s", args, env, fence, got, want)
 		}
 	}
 	locked("agent", "")
@@ -238,7 +238,7 @@ func TestLockUsesTheSameRedisAsTheAgent(t *testing.T) {
 		}
 	}()
 	if p := command("", "unlock", "--force", "demo"); p.run() != 69 {
-		t.Errorf("unlock after a lost answer: %s%s, want code 69", &p.out, &p.errOut)
+		t.Errorf("peer unlock after a lost response printed %s%s, want exit status 69", &p.out, &p.errOut)
 	}
 }
 
@@ -443,7 +443,7 @@ func TestNestedLockWorksWithoutThePassword(t *testing.T) {
 		p.Args = append(outer, "--", "peer", "lock", "inner", "--", "true")
 		p.Env = append(p.Env, "PEER_HTTP_ADDR="+addr, "PEER_REDIS_URL="+url)
 		if got := p.run(); got != 0 {
-			t.Errorf("in %v: exit status %d, want 0: %s", outer, got, &p.errOut)
+			t.Errorf("peer lock nested in %v: exit status %d, want 0: %s", outer, got, &p.errOut)
 		}
 	}
 }

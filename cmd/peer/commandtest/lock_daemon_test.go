@@ -69,7 +69,7 @@ func TestSignalStopsTheJobButNotTheDaemon(t *testing.T) {
 
 			if isRunning(job) {
 				_ = syscall.Kill(job, syscall.SIGKILL)
-				t.Error("the job has outlived the lock")
+				t.Error("the job is still running after the lock was released")
 			}
 			if !isRunning(daemon) {
 				t.Error("the daemon was stopped")

@@ -98,7 +98,7 @@ func TestSuspendedPeerKeepsItsLock(t *testing.T) {
 		}
 	}
 	if !isRunning(guard) {
-		t.Error("the guard is gone before the lock is given back")
+		t.Error("the guard process exited before the lock was released")
 	}
 	// If peer is killed between COMMAND's exit and the release, the lock is freed before the lease
 	// expires.
@@ -282,7 +282,7 @@ func TestGuardRetriesReleaseWhileRedisStalls(t *testing.T) {
 	_ = p.Process.Kill()
 	p.code() // also waits until the output pipes are closed
 	if !isRunning(guard) {
-		t.Fatal("the guard has not waited for Redis")
+		t.Fatal("the guard process exited while Redis hangs, want it to keep retrying the release")
 	}
 	_ = syscall.Kill(guard, syscall.SIGTERM)
 	testenv.Eventually(t, "the guard gives up", func() bool { return !isRunning(guard) })

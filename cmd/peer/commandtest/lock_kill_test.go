@@ -211,7 +211,7 @@ func (k killRound) run(wait, slow time.Duration, ends bool, script string) (paus
 	}
 	pause = time.Unix(0, at).Sub(died)
 	if pause > k.victim.maxPause {
-		t.Errorf("%s, after %v, with %q: the next one began after %v, want %v at most", k.name, wait, script, pause, k.victim.maxPause)
+		t.Errorf("%s, after %v, with %q: the next holder started after %v, want at most %v", k.name, wait, script, pause, k.victim.maxPause)
 	}
 	return pause, true
 }

@@ -168,7 +168,7 @@ func TestDirectAndAgentLocksGiveTheSameResult(t *testing.T) {
 				}
 				p := lock("--wait", "0", "demo", "--", "true").realTimeouts()
 				if got := p.run(); got != tt.code || !p.stderrContains(tt.cause)() {
-					t.Errorf("got %d: %swant %d and %q", got, &p.errOut, tt.code, tt.cause)
+					t.Errorf("exit status %d, stderr: %swant %d and %q", got, &p.errOut, tt.code, tt.cause)
 				}
 			})
 		})

@@ -132,7 +132,7 @@ func TestLockOutlivesRestartsOfTheAgent(t *testing.T) {
 		a.awaitHeld(len(kinds), "the holds are resumed after "+s.String())
 	}
 	if len(bystanders) > 0 {
-		t.Fatalf("a bystander has got the lock %s", <-bystanders)
+		t.Fatalf("another client acquired the lock %s during the agent restarts", <-bystanders)
 	}
 	for i, kind := range kinds {
 		fence := strconv.FormatUint(inspect(t, a.locks, kind.name).Fence, 10)
@@ -143,7 +143,7 @@ func TestLockOutlivesRestartsOfTheAgent(t *testing.T) {
 	}
 	for i, p := range holders {
 		if got := p.code(); got != 7 || p.errOut.Len() > 0 {
-			t.Errorf("%s: got code %d, want 7: %s", kinds[i].name, got, &p.errOut)
+			t.Errorf("%s: exit status %d, want 7: %s", kinds[i].name, got, &p.errOut)
 		}
 	}
 	testenv.Eventually(t, "the bystanders have their turn", func() bool { return len(bystanders) == len(kinds)-1 })
@@ -182,14 +182,14 @@ func TestJobThatEndsWhileTheAgentIsDownIsRecorded(t *testing.T) {
 	for name, p := range holders {
 		code := p.code()
 		if runs := runsOf(name); code != 7 || p.errOut.Len() > 0 || len(runs) != 1 || runs[0].ExitCode != 7 {
-			t.Errorf("%s: got code %d, output %q and the runs %+v, want 7, no output and one run with exit code 7", name, code, &p.errOut, runs)
+			t.Errorf("%s: exit status %d, output %q and the runs %+v, want 7, no output and one run with exit code 7", name, code, &p.errOut, runs)
 		}
 	}
 	if holder := inspect(t, a.locks, "lasts").Holder; holder != nil {
 		t.Errorf("the lock is still held by %v", holder)
 	}
 	if err := bystander.Release(t.Context()); err != nil {
-		t.Errorf("the next holder was disturbed: %v", err)
+		t.Errorf("the next holder lost its lock: %v", err)
 	}
 }
 
@@ -216,7 +216,7 @@ func TestHoldsOfTheLastReleaseAreResumed(t *testing.T) {
 	job.open()
 	for i, p := range holders {
 		if got := p.code(); got != 7 || p.errOut.Len() > 0 {
-			t.Errorf("%d: got code %d, want 7: %s", i, got, &p.errOut)
+			t.Errorf("holder %d: exit status %d, want 7 and no stderr: %s", i, got, &p.errOut)
 		}
 		testenv.Eventually(t, "the lock is free", func() bool { return inspect(t, a.locks, strconv.Itoa(i)).Holder == nil })
 	}
@@ -269,7 +269,7 @@ func TestCommandGetsFullGraceIfAgentStaysDown(t *testing.T) {
 				t.Errorf("when the next holder has the lock, COMMAND running = %v and wrote %v, want it to have cleaned up and exited", isRunning(pid), d.lines())
 			}
 			if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), api.ReasonNoAgent) {
-				t.Errorf("got code %d, want %d: %s", got, exit.LockLost, &p.errOut)
+				t.Errorf("exit status %d, want %d: %s", got, exit.LockLost, &p.errOut)
 			}
 		})
 	}
@@ -293,7 +293,7 @@ func TestResumedLockTakenByForce(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), "released by force") {
-		t.Errorf("got code %d, want %d: %s", got, exit.LockLost, &p.errOut)
+		t.Errorf("exit status %d, want %d: %s", got, exit.LockLost, &p.errOut)
 	}
 }
 
@@ -318,11 +318,11 @@ func TestLeaseIsResumedByItsUserOnly(t *testing.T) {
 		_, renewErr := other.Renew(t.Context(), lease)
 		for _, err := range []error{renewErr, other.Release(t.Context(), lease)} {
 			if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindLockLost {
-				t.Errorf("another user, %s the owner: got %v, want %s", when, err, api.KindLockLost)
+				t.Errorf("Renew or Release by another user %s the owner resumed the lease = %v, want %s", when, err, api.KindLockLost)
 			}
 		}
 		if got, err := a.client.Renew(t.Context(), lease); err != nil || got.Fence != lease.Fence {
-			t.Errorf("the owner: got %+v, %v, want the fence %d", got, err, lease.Fence)
+			t.Errorf("lease resumed by its owner = %+v, %v, want the fence %d", got, err, lease.Fence)
 		}
 	}
 }
@@ -359,7 +359,7 @@ func TestLockIsLostIfTheProxyToTheAgentDies(t *testing.T) {
 	job.fences.await(1)
 	kill()
 	if got := p.code(); got != exit.LockLost {
-		t.Errorf("got code %d, want %d: %s", got, exit.LockLost, &p.errOut)
+		t.Errorf("exit status %d, want %d: %s", got, exit.LockLost, &p.errOut)
 	}
 }
 
@@ -387,7 +387,7 @@ func TestShardsOutliveRestartsOfTheAgent(t *testing.T) {
 		a.awaitHeld(len(names), "the shards and the roster are resumed after "+s.String())
 	}
 	if len(pids.lines()) != 2 || !isRunning(pids.await(1)) || !isRunning(pids.await(2)) {
-		t.Fatalf("the workers are %v, want the first two", pids.lines())
+		t.Fatalf("worker PIDs = %v, want only the two original workers, still running", pids.lines())
 	}
 	_ = syscall.Kill(pids.await(1), syscall.SIGKILL)
 	pids.await(3)
@@ -428,7 +428,7 @@ func TestExampleHTTPLockResumes(t *testing.T) {
 	}
 	for name, p := range holders {
 		if got := p.code(); got != 7 {
-			t.Errorf("%s: got code %d, want 7: %s", name, got, &p.errOut)
+			t.Errorf("%s: exit status %d, want 7: %s", name, got, &p.errOut)
 		}
 		if info := inspect(t, a.locks, name); info.Holder != nil || info.Fence != jobs[name].fences.awaitFence(1) {
 			t.Errorf("%s: got %+v, want it released, with the fence %v", name, info, jobs[name].fences.lines())

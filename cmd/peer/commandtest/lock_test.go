@@ -529,7 +529,7 @@ func TestLockContendersRunInOrder(t *testing.T) {
 		if len(f) == 3 {
 			fence, _ := strconv.ParseUint(f[2], 10, 64)
 			if fence <= last {
-				t.Errorf("fence %d after %d, want a higher fence", fence, last)
+				t.Errorf("fence = %d, want it above the previous fence %d", fence, last)
 			}
 			last = fence
 		}
@@ -777,7 +777,7 @@ func TestLockExitsPromptlyIfRedisHangs(t *testing.T) {
 		r.Stall()
 		putFile(t, dir, "end", "")
 		if got := p.code(); got != c.code || !p.stderrContains(c.says)() {
-			t.Errorf("%s: got code %d, want %d and %q: %s", c.script, got, c.code, c.says, &p.errOut)
+			t.Errorf("%s: exit status %d, want %d and %q: %s", c.script, got, c.code, c.says, &p.errOut)
 		}
 		last, err := os.Stat(dir + "/last")
 		if err != nil {
@@ -846,7 +846,7 @@ func TestPeerDiesOfTheSignalThatKilledCommand(t *testing.T) {
 		_ = p.Process.Signal(s)
 		code := p.code()
 		if ws := p.ProcessState.Sys().(syscall.WaitStatus); ws.Signal() != s {
-			t.Errorf("%v: ended with %d, want by %v: %s", args, code, s, &p.errOut)
+			t.Errorf("%v: exit status %d, want peer to die from the signal %v: %s", args, code, s, &p.errOut)
 		}
 	}
 }

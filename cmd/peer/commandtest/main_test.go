@@ -308,7 +308,7 @@ func cmdSubscribed(ts *testscript.TestScript, _ bool, args []string) {
 			return
 		}
 	}
-	ts.Fatalf("the agent does not subscribe")
+	ts.Fatalf("the agent did not subscribe in Redis and renew its lock within 20s")
 }
 
 // mode OCTAL FILE: checks that FILE has the given permissions.
@@ -448,7 +448,7 @@ func TestEveryCommandHasCompleteHelp(t *testing.T) {
 			words := strings.Fields(line)
 			for i := range words {
 				if i > 0 && words[i] == words[i-1] && words[i] != "-" {
-					t.Errorf("%s: %q twice: %s", path, words[i], line)
+					t.Errorf("%s: the help text repeats the word %q: %s", path, words[i], line)
 				}
 			}
 		}

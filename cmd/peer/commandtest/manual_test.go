@@ -245,7 +245,7 @@ func TestManualListsTheExportedMetrics(t *testing.T) {
 	}
 	for _, name := range names(string(rules), `\b(peer_\w+)\b`) {
 		if !slices.Contains(have, name) {
-			t.Errorf("an alert is about %s, which no agent has", name)
+			t.Errorf("an alert uses the metric %s, which the agent does not export", name)
 		}
 	}
 	page, _ = manual.Page("alerts")

@@ -38,7 +38,7 @@ func TestAgentSystemdUnitIsValid(t *testing.T) {
 		"ProcSubset":   "how long a listen queue may be",
 	} {
 		if strings.Contains(string(unit), "\n"+setting+"=") {
-			t.Errorf("with %s the agent does not see %s", setting, hidden)
+			t.Errorf("the unit sets %s, which prevents the agent from seeing %s", setting, hidden)
 		}
 	}
 	start := regexp.MustCompile(`(?m)^ExecStart=/usr/bin/peer (.*)$`).FindSubmatch(unit)

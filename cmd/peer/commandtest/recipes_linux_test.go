@@ -324,7 +324,7 @@ func TestRecipesBackOffOnAFailingHost(t *testing.T) {
 		})
 		at := f.starts("a")
 		if first, last := at[1].Sub(at[0]), at[3].Sub(at[2]); last < first+10*time.Second {
-			t.Errorf("the trials do not back off: %v, and later %v", first, last)
+			t.Errorf("the first retry delay is %v and the third is %v, want it to grow by at least 10s", first, last)
 		}
 		if strings.Contains(f.log.String(), "--restart") {
 			t.Error("the log mentions --restart, want no warning about the repeated flag")
@@ -345,7 +345,7 @@ func TestRecipesBackOffOnAFailingHost(t *testing.T) {
 		}
 		// Trials are due after 10 and 30 s.
 		if trials := len(f.starts("a")) - before; trials < 1 || trials > 3 {
-			t.Errorf("%d trials in 40 s, want 1 to 3", trials)
+			t.Errorf("the failing host retried %d times in 40s, want 1 to 3", trials)
 		}
 	})
 }

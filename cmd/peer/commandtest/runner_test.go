@@ -58,7 +58,7 @@ func TestJobsEndWithTheirContexts(t *testing.T) {
 			testenv.Eventually(t, name+" runs", fileEquals(t, file, "runs\n"))
 			stops = append(stops, func() {
 				if len(ended) > 0 || inspect(t, client, name).Holder == nil {
-					t.Errorf("%s has ended before its context", name)
+					t.Errorf("job %s exited before its context was cancelled", name)
 				}
 				cancel(errYield)
 				if err := <-ended; !errors.Is(err, errYield) || !fileEquals(t, file, "term\n")() {

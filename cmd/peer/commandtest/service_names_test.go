@@ -146,7 +146,7 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for _, e := range all {
 				if !shows(t, e) {
-					t.Errorf("seed %d: not shown: %.40q, id %.40q, at %.40q, tags %.40q, meta %.40q", seed, e.name, e.ID, e.Addr, e.Tags, e.Meta)
+					t.Errorf("seed %d: a registered service is not listed: name %.40q, id %.40q, address %.40q, tags %.40q, meta %.40q", seed, e.name, e.ID, e.Addr, e.Tags, e.Meta)
 				}
 			}
 		})

@@ -120,7 +120,7 @@ func TestWatchDropsAnEventAfterItsLastAttempt(t *testing.T) {
 	testenv.Eventually(t, "both are reported", func() bool { return strings.Count(p.errOut.String(), "is given up after attempt 2") == 2 })
 	for _, name := range []string{"deploy", "restart"} {
 		if code, out, said := eventWait(t, a, "1m", name, "v3"); code != 0 {
-			t.Errorf("a sender of %s that waits: exit status %d, want 0: %s%s", name, code, out, said)
+			t.Errorf("sending the event %s and waiting for handlers: exit status %d, want 0: %s%s", name, code, out, said)
 		}
 	}
 }

@@ -444,7 +444,7 @@ func TestWatchOnce(t *testing.T) {
 	} {
 		p := peerWatch(t, a, r, c.args...)
 		if got := p.run(); got != c.want || !strings.Contains(p.errOut.String(), c.says) {
-			t.Errorf("%q: got code %d, %s; want %d that says %q", c.args, got, &p.errOut, c.want, c.says)
+			t.Errorf("%q: exit status %d, stderr: %s; want %d and a message with %q", c.args, got, &p.errOut, c.want, c.says)
 		}
 	}
 }

@@ -28,7 +28,7 @@ func (s *site) wantReady(election, want string) {
 		}
 	}
 	if got := strings.Join(ready, " "); got != want {
-		s.Errorf("the probe of %s passes on %q, want %q", election, got, want)
+		s.Errorf("election %s: the health probe passes on the hosts %q, want %q", election, got, want)
 	}
 }
 

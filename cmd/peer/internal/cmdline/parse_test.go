@@ -41,7 +41,7 @@ func TestRepeatedFlagsAccumulateOrWarn(t *testing.T) {
 		var out, errOut strings.Builder
 		err := app.Run(t.Context(), cmdline.Process{Stdout: &out, Stderr: &errOut}, strings.Fields(c.line))
 		if err != nil || out.String() != c.values {
-			t.Errorf("%s: got %q, %v; want %q", c.line, &out, err, c.values)
+			t.Errorf("%s: parsed flag values = %q, %v; want %q", c.line, &out, err, c.values)
 		}
 		want := ""
 		if c.warns != "" {
@@ -80,7 +80,7 @@ func TestFlagsAfterNameBelongToPeer(t *testing.T) {
 		var out strings.Builder
 		err := app.Run(t.Context(), cmdline.Process{Stdout: &out, Stderr: &out}, strings.Fields(line))
 		if got := fmt.Sprintln(&out, err); !strings.Contains(got, want) {
-			t.Errorf("%s: got %q, want %q", line, got, want)
+			t.Errorf("%s: output and error = %q, want them to contain %q", line, got, want)
 		}
 	}
 }

@@ -67,7 +67,7 @@ func TestGuardsLeakNoResources(t *testing.T) {
 			for free := range 7 { // two pipes, and copies of two ends and of Conn
 				withDescriptors(free, func() {
 					if _, err := guard.Start(cfg); !errors.Is(err, syscall.EMFILE) {
-						t.Errorf("%d descriptors: Start = %v, want EMFILE", free, err)
+						t.Errorf("Start with only %d free file descriptors = %v, want EMFILE", free, err)
 					}
 				})
 			}

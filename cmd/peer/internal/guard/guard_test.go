@@ -185,7 +185,7 @@ func TestStdinReachesTheCommand(t *testing.T) {
 	}
 	fmt.Fprintln(out, 7)
 	if r := result(t, g); r.Code != 7 {
-		t.Errorf("Result = %+v, want the code that it read", r)
+		t.Errorf("Result = %+v, want the exit code that the command read from stdin", r)
 	}
 }
 
@@ -278,7 +278,7 @@ func TestCommandInheritsNothingOfTheGuard(t *testing.T) {
 		t.Errorf("argument: got % q, want ff fe", line[2])
 	}
 	if group := strings.TrimSpace(line[3]); group != strconv.Itoa(g.Group()) || group == line[4] || g.Group() == syscall.Getpgrp() {
-		t.Errorf("process group %s of command %s: want a new one, which it does not lead", group, line[4])
+		t.Errorf("process group = %s for command PID %s, want a new group that the command does not lead", group, line[4])
 	}
 }
 
@@ -515,7 +515,7 @@ func TestDeadlineSendsTERMThenKILL(t *testing.T) {
 	at, _ := strconv.ParseFloat(lines[0], 64)
 	before := deadline.Sub(time.UnixMicro(int64(at * 1e6)))
 	if before < 500*time.Millisecond || before > 3200*time.Millisecond {
-		t.Errorf("TERM %v before the deadline, want 3s", before)
+		t.Errorf("TERM arrived %v before the deadline, want 3s before it", before)
 	}
 }
 
@@ -640,7 +640,7 @@ func TestGuardFindsAChildForkedDuringAScan(t *testing.T) {
 	}
 	result(t, g)
 	if _, err := os.Stat(dir + "/last"); err != nil {
-		t.Error("the guard has ended before the last process")
+		t.Error("the guard exited before the command's last descendant did")
 		await(t, dir+"/last", "\n")
 	}
 }

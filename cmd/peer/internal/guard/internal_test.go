@@ -71,7 +71,7 @@ func TestDelayedSignalIsDroppedIfDuplicate(t *testing.T) {
 			s.sendDelayed()
 		}
 		if !map[string]bool{"sent": s.lastTermAt >= at+int64(unitSignalDelay), "got": s.lastTermAt == own, "none": s.lastTermAt == 0}[c.term] {
-			t.Errorf("%s: got TERM at %d, own signal at %d, held at %d, want %s", name, s.lastTermAt, own, at, c.term)
+			t.Errorf("%s: lastTermAt = %d (the guard was signalled at %d, the delay began at %d), want the TERM outcome %s", name, s.lastTermAt, own, at, c.term)
 		}
 	}
 }
@@ -156,11 +156,11 @@ func TestKillReachesDaemons(t *testing.T) {
 	g := Guard{pid: cmd.Process.Pid, orders: (*os.File)(nil)}
 	g.Kill()
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 137 {
-		t.Errorf("got %v, want the shell to report a killed daemon", err)
+		t.Errorf("the shell's Wait = %v, want exit status 137 from its killed daemon", err)
 	}
 	_ = other.Process.Signal(syscall.SIGTERM)
 	if err := other.Wait(); fmt.Sprint(err) != "signal: terminated" {
-		t.Errorf("another child: got %v, want it alive until TERM", err)
+		t.Errorf("an unrelated child's Wait = %v, want it to survive Kill and die from the test's TERM", err)
 	}
 }
 
@@ -180,7 +180,7 @@ func TestKillNeedsNoGuard(t *testing.T) {
 	g.Kill()
 	orders.Close()
 	if o, _ := readMessage[order](bufio.NewReader(in)); o.Kind != orderStop || o.Kill > clock() {
-		t.Errorf("got %+v, want an order to kill now", o)
+		t.Errorf("order sent to the guard = %+v, want an immediate kill", o)
 	}
 	if cmd.Wait() == nil {
 		t.Error("the command was not killed")

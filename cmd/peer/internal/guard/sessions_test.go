@@ -55,7 +55,7 @@ func TestSessions(t *testing.T) {
 			}
 		}
 		if !slices.Equal(got, tt.want) {
-			t.Errorf("%s: got %v, want %v", name, got, tt.want)
+			t.Errorf("%s: PIDs that end with the command = %v, want %v", name, got, tt.want)
 		}
 	}
 }

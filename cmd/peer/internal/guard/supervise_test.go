@@ -224,7 +224,7 @@ func TestGuardWarnsAndWaitsForUnkillableLeftover(t *testing.T) {
 			t.Errorf("%s: got %q, want a warning", jobs, warning)
 		}
 		if want := "last words\nended code=0 stopped=false defied=true err=<nil>\n"; string(rest) != want {
-			t.Errorf("%s: then got %q, want %q", jobs, rest, want)
+			t.Errorf("%s: output after the warning = %q, want %q", jobs, rest, want)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func TestDescendantsSince(t *testing.T) {
 	for later, want := range []bool{true, false} {
 		found := descendants(startTime(cmd.Process.Pid) + uint64(later))
 		if got := slices.ContainsFunc(found, func(p process) bool { return p.pid == cmd.Process.Pid }); got != want {
-			t.Errorf("since %d ticks after its start: got %v, want %v", later, got, want)
+			t.Errorf("descendants(child's start time + %d ticks) includes the child = %v, want %v", later, got, want)
 		}
 	}
 }
@@ -109,7 +109,7 @@ func TestProcScanHandlesForksAndExits(t *testing.T) {
 			got = append(got, p.pid)
 		}
 		if !slices.Equal(got, c.want) || listed != len(c.listings) {
-			t.Errorf("%s: got %v after %d listings, want %v after %d", name, got, listed, c.want, len(c.listings))
+			t.Errorf("%s: found the PIDs %v in %d listings of /proc, want %v in %d listings", name, got, listed, c.want, len(c.listings))
 		}
 	}
 }
@@ -121,6 +121,6 @@ func TestProcScanStopsAfterMaxListings(t *testing.T) {
 		func(string) (process, bool) { return process{}, false },
 	)
 	if listed != maxListings {
-		t.Errorf("got %d listings, want %d", listed, maxListings)
+		t.Errorf("/proc was listed %d times, want %d", listed, maxListings)
 	}
 }

@@ -73,7 +73,7 @@ func TestTerminalMovesBetweenHolderAndCommand(t *testing.T) {
 		"a stop is not suspended": {"exec", "50ms", "trap 'kill -TSTP $$' TERM; stop", "ended"},
 	} {
 		if got := inTerminal(t, c.prefix, c.grace, functions+c.script); !strings.HasPrefix(got, c.begins) || !strings.HasSuffix(got, ended) {
-			t.Errorf("%s: got %q, want %q … %q", name, got, c.begins, ended)
+			t.Errorf("%s: terminal output = %q, want the prefix %q and the suffix %q", name, got, c.begins, ended)
 		}
 	}
 }

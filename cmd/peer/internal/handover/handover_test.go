@@ -70,7 +70,7 @@ func TestDecide(t *testing.T) {
 			got = refusal.Reason
 		}
 		if !strings.HasPrefix(got, c.want) {
-			t.Errorf("%s: got %q, want %q", name, got, c.want)
+			t.Errorf("%s: decision = %q, want the prefix %q", name, got, c.want)
 		}
 	}
 }

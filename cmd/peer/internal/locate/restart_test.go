@@ -62,7 +62,7 @@ func TestAcrossRestart(t *testing.T) {
 			began := time.Now()
 			err := l.AcrossRestart(t.Context(), func() error { return tc.err })
 			if !errors.Is(err, tc.err) || time.Since(began) != tc.want {
-				t.Errorf("%s: got %v after %v, want it after %v", name, err, time.Since(began), tc.want)
+				t.Errorf("%s: AcrossRestart returned %v after %v, want the call's error after %v", name, err, time.Since(began), tc.want)
 			}
 		})
 	}

@@ -167,7 +167,7 @@ func TestUnansweredReleaseEndsTheConnection(t *testing.T) {
 		err = locks.Release(held)
 		synctest.Wait()
 		if err == nil || agent.openHolds.Load() != 0 {
-			t.Errorf("got %v and %d open holds, want an error and none", err, agent.openHolds.Load())
+			t.Errorf("Release = %v with %d lock connections still open, want an error and 0 connections", err, agent.openHolds.Load())
 		}
 	})
 }
@@ -223,7 +223,7 @@ func TestReleaseWaitsOnlyForARestart(t *testing.T) {
 			began := time.Now()
 			err = locks.Release(held)
 			if took := time.Since(began); took != want || (err == nil) != (downFor > 0) {
-				t.Errorf("Redis is down for %v: got %v after %v, want to wait %v", downFor, err, took, want)
+				t.Errorf("with Redis down for %v: Release returned %v after %v, want it to return after %v", downFor, err, took, want)
 			}
 		})
 	}

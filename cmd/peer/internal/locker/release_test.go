@@ -45,11 +45,11 @@ func TestHungRedisDelaysExitOnlyBriefly(t *testing.T) {
 			began := time.Now()
 			err := release(unresponsiveHold{expires: began.Add(lease), answer: t.Context().Done()}, ReleaseTimeout, recorder.New(), nil)
 			if err == nil || !strings.Contains(err.Error(), "no answer") {
-				t.Errorf("lease %v: got %v, want no answer", lease, err)
+				t.Errorf("with a lease of %v: release = %v, want a \"no answer\" error", lease, err)
 			}
 			retry.WaitAtMost(CloseTimeout, func() { <-t.Context().Done() })
 			if took := time.Since(began); took != want {
-				t.Errorf("lease %v: took %v, want %v", lease, took, want)
+				t.Errorf("with a lease of %v: release took %v, want %v", lease, took, want)
 			}
 		})
 	}

@@ -34,7 +34,7 @@ func TestQueue(t *testing.T) {
 		}
 		q.Flush()
 		if took := time.Since(began); took != writeTimeout+flushTimeout {
-			t.Errorf("a blocked reader cost %v, want %v", took, writeTimeout+flushTimeout)
+			t.Errorf("writing and flushing to a blocked writer took %v, want %v", took, writeTimeout+flushTimeout)
 		}
 
 		close(w.open)

@@ -35,7 +35,7 @@ func TestSignalEndsTheWaitEvenIfRedisHangs(t *testing.T) {
 		_, err := NewAttempt(new(Spec), unresponsiveLocker{answer: t.Context().Done()}).Acquire(t.Context(), sigs)
 		code, _ := exit.CodeOf(err)
 		if took := time.Since(began); code != 143 || took != 500*time.Millisecond {
-			t.Errorf("got code %d after %v, want 143 after 500ms", code, took)
+			t.Errorf("exit status %d after %v, want 143 after 500ms", code, took)
 		}
 	})
 }

@@ -109,7 +109,7 @@ func TestLeaderThatYieldsLeavesTheUnitRunning(t *testing.T) {
 	s.expect(time.Minute, "READY=1|STATUS=leads mail, fence 7|WATCHDOG=1")
 	const passed = "RELOADING=1\nWATCHDOG_USEC=8000000\nERRNO=2"
 	if got := s.handleMessage("MAINPID=5\nSTOPPING=1\nNOTIFYACCESS=none\n" + passed); got != passed {
-		t.Errorf("passed on %q, want %q", got, passed)
+		t.Errorf("handleMessage forwarded %q, want %q", got, passed)
 	}
 	s.expect(4*time.Second, pings(3))
 	s.end(c, s.now)
