@@ -169,7 +169,7 @@ func TestEventWaitFailsOnBadRequestOrAgentStop(t *testing.T) {
 		} {
 			for _, err := range tt.from.Client().SendAndWait(w.Context(), tt.r, tt.wait) {
 				if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != tt.want {
-					t.Errorf("%+v for %v: %v, want %s", tt.r, tt.wait, err, tt.want)
+					t.Errorf("SendAndWait(%+v, %v) = %v, want %s", tt.r, tt.wait, err, tt.want)
 				}
 			}
 		}

@@ -86,7 +86,7 @@ func checkSelected(w *World, nodes []*Node, service, tag, want string) {
 	} {
 		for _, n := range nodes {
 			if got := strings.Join(slices.Sorted(slices.Values(ask(w, n, service, tag))), " "); got != want {
-				w.Errorf("%s at %s for %s, tag %q: got %q, want %q", way, n.Name, service, tag, got, want)
+				w.Errorf("lookup by %s on %s for the service %s and tag %q = %q, want %q", way, n.Name, service, tag, got, want)
 			}
 		}
 	}

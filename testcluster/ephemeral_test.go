@@ -49,7 +49,7 @@ func TestFirstPodIsReadyAlone(t *testing.T) {
 			h, err := n.Client().Ready(w.Context())
 			_, unsettled := n.Client().Next(w.Context(), api.NextQuery{})
 			if err != nil || h.OK != ready || (unsettled == nil) != ready {
-				w.Errorf("%s: got %+v, %v, %v, want ready %v", n.Name, h, err, unsettled, ready)
+				w.Errorf("%s: Ready = %+v, %v and Next's error = %v, want ready = %v", n.Name, h, err, unsettled, ready)
 			}
 		}
 		w.Sleep(14900 * time.Millisecond)

@@ -58,7 +58,7 @@ func TestHealthyGoLocksReuseConnectionsAndAreNotRenewed(t *testing.T) {
 		}
 		w.Sleep(6 * time.Second)
 		if got := metricLines(w, n, "peer_http_connections "); got != idleConns {
-			w.Errorf("6s after the bursts: %s, want %s", got, idleConns)
+			w.Errorf("connection metric 6s after the bursts = %s, want %s", got, idleConns)
 		}
 	})
 }
@@ -86,7 +86,7 @@ func TestCallerThatHangsUpIsNoServerError(t *testing.T) {
 
 		err = n.Client().Release(w.Context(), lease)
 		if got := metricLines(w, n, serverErrors); !strings.Contains(got, "502") {
-			w.Errorf("server errors after a caller has waited for %v = %q, want a 502", err, got)
+			w.Errorf("after Release returned %v, the server error metrics = %q, want a 502", err, got)
 		}
 	})
 }

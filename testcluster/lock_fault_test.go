@@ -225,7 +225,7 @@ func TestPausedHolderFindsItsLockLost(t *testing.T) {
 			w.Fatal(err)
 		}
 		if took := time.Since(start); took > ttl+500*ms {
-			w.Errorf("the next holder waited %v, ttl %v", took, ttl)
+			w.Errorf("the next holder waited %v, want at most the TTL of %v plus 500ms", took, ttl)
 		}
 		w.Sleep(2 * ttl)
 		a.Resume()
@@ -311,7 +311,7 @@ func TestAgentStaysReadyWhileRedisIsDown(t *testing.T) {
 		perNode := float64(dialled()-before) / time.Since(quiet).Seconds() / float64(len(nodes))
 		w.Logf("%.2f dials per second and node while Redis was down", perNode)
 		if perNode >= 2 {
-			w.Errorf("%.1f dials per second and node, want less than 2", perNode)
+			w.Errorf("each node dialled Redis %.1f times per second, want less than 2", perNode)
 		}
 		for _, n := range nodes {
 			w.Rotation(n, nodes)

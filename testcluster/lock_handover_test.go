@@ -28,7 +28,7 @@ func TestLockPassesToWaiterWhenHolderDies(t *testing.T) {
 			w.Fatal(err)
 		}
 		if _, err := second.TryAcquire(w.Context(), "demo"); !errors.Is(err, lockclient.ErrHeld) {
-			w.Fatalf("a held lock: %v, want ErrHeld", err)
+			w.Fatalf("acquiring a held lock = %v, want ErrHeld", err)
 		}
 		waiting := make(chan *lockclient.Lock, 1)
 		go func() {
@@ -57,7 +57,7 @@ func TestLockPassesToWaiterWhenHolderDies(t *testing.T) {
 		default:
 		}
 		if !held.Valid() {
-			w.Fatal("a holder that renews is not valid")
+			w.Fatal("the holder's lock is invalid although it is being renewed")
 		}
 
 		start := time.Now()
@@ -70,7 +70,7 @@ func TestLockPassesToWaiterWhenHolderDies(t *testing.T) {
 		took := time.Since(start)
 		w.Logf("the waiter held it %v after the holder had died, ttl %v", took, ttl)
 		if took > w.Limit(ttl+500*ms) {
-			w.Errorf("hand-over took %v, want ttl %v and little more", took, ttl)
+			w.Errorf("the handover took %v, want little more than the TTL of %v", took, ttl)
 		}
 		if l == nil {
 			return

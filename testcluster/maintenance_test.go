@@ -45,7 +45,7 @@ func TestCandidateYieldsIfFinalUpdateShowsADrain(t *testing.T) {
 					w.Error("the candidate has not noticed that its agent is gone")
 				}
 				if got := campaign.Election().Candidates[0].Drained; got != tt.drained {
-					w.Errorf("drained: %v, want %v", got, tt.drained)
+					w.Errorf("the candidate's Drained = %v, want %v", got, tt.drained)
 				}
 			})
 		})

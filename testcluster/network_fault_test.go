@@ -68,7 +68,7 @@ func TestLossyNetwork(t *testing.T) {
 		t.Run(fmt.Sprintf("loss=%v", loss), func(t *testing.T) {
 			runInWorlds(t, func(w *World) {
 				if failed := lossy(w, loss); failed > 0 {
-					w.Errorf("%v %% loss: %d of 32 were called failed, want none", 100*loss, failed)
+					w.Errorf("at %v%% packet loss, %d of 32 members were declared failed, want none", 100*loss, failed)
 				}
 			}, withNamespacesIfLong(virtual))
 		})
@@ -251,7 +251,7 @@ func TestSlowMembersRarelyFailHealthyOnes(t *testing.T) {
 		})
 		w.Logf("a quarter of 32 slow for %v: %d verdicts on healthy peers, %d own views of slow ones", during, len(verdicts), own)
 		if len(verdicts) > 5 {
-			w.Errorf("%d verdicts on healthy peers, want at most 5; first %v", len(verdicts), verdicts[0])
+			w.Errorf("healthy members were wrongly reported as down %d times, want at most 5; first: %v", len(verdicts), verdicts[0])
 		}
 		// The slow members are damped, so they return after 30 healthy seconds.
 		w.Whole(nodes, 45*time.Second)

@@ -46,7 +46,7 @@ func TestThreeProcessesWorkEndToEnd(t *testing.T) {
 			turns[mustRun(w, nodes[1], 0, "next", "-o", "name")]++
 		}
 		if len(turns) != 3 || turns["p0\n"] != 3 || turns["p1\n"] != 3 || turns["p2\n"] != 3 {
-			w.Errorf("nine times peer next: %v, want each of three peers three times", turns)
+			w.Errorf("selections in nine runs of peer next = %v, want each of three members three times", turns)
 		}
 
 		start := time.Now()

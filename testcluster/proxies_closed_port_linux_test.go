@@ -35,7 +35,7 @@ func TestProxiesAvoidAClosedPort(t *testing.T) {
 			p.awaitAnswersOf(w, len(s.apps))
 		}
 		if attempts() == "0" {
-			w.Fatal("the rule has counted no connections to the healthy application")
+			w.Fatal("test setup failed: the iptables rule counted no connections to the healthy application")
 		}
 
 		s.victim.crash()

@@ -161,7 +161,7 @@ func (s *webSite) measure(name string, responseTime time.Duration, hostsAfter in
 		}
 	}
 	if len(failures) > s.lostConnections {
-		s.w.Errorf("%s: %d requests may fail, and these did: %v", name, s.lostConnections, failures)
+		s.w.Errorf("%s: want at most %d failed requests, got: %v", name, s.lostConnections, failures)
 	}
 }
 

@@ -327,7 +327,7 @@ func TestHealedPartitionConverges(t *testing.T) {
 						}
 					}
 					if doubts > tt.n/8 {
-						w.Errorf("members doubted others of their own half %d times, want at most %d", doubts, tt.n/8)
+						w.Errorf("members reported others on their own side of the partition as not alive %d times, want at most %d", doubts, tt.n/8)
 					}
 				}
 				w.Heal()

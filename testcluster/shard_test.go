@@ -190,7 +190,7 @@ func TestShardsMoveLittleOnEachChange(t *testing.T) {
 					moves, gap := f.awaitBalanced(start, step.after, step.gap+2*time.Second)
 					w.Logf("%s: %d moves, at most %v without an owner, even after %v", step.what, moves, gap, time.Since(start)-300*ms)
 					if moves < size.shards/size.hosts || moves > share+share/4 || gap > step.gap {
-						w.Errorf("%s: %d moves and a gap of %v, want about %d and at most %v", step.what, moves, gap, share, step.gap)
+						w.Errorf("%s: %d shards moved and a shard had no owner for %v, want about %d moves and at most %v", step.what, moves, gap, share, step.gap)
 					}
 				}
 				for i := range 20 { // every candidate must report the recorded owner
@@ -228,7 +228,7 @@ func TestShardsScaleLinearly(t *testing.T) {
 	}
 	t.Logf("idle commands %v, rebalanced after %v", commands, took)
 	if commands[0] == 0 || commands[1] > 11*commands[0] || took[1] > 10*took[0] { // renewals have jitter
-		t.Error("the cost grows faster than the shards")
+		t.Error("the cost grows more than linearly with the number of shards")
 	}
 }
 
@@ -255,7 +255,7 @@ func TestShardsStayOnAFlappingHost(t *testing.T) {
 		}
 		w.Whole(nodes, 3*time.Minute)
 		if moves, _ := f.awaitBalanced(start, nodes, 5*time.Second); moves > 4 {
-			w.Errorf("%d moves, want at most its two shards away and back", moves)
+			w.Errorf("shards moved %d times, want at most the flapping host's two shards to move away and back", moves)
 		}
 	})
 }
@@ -279,7 +279,7 @@ func TestShardsLeaveAFailingHost(t *testing.T) {
 		w.Sleep(time.Minute)
 		_, gap := f.awaitBalanced(time.Now().Add(-50*time.Second), nodes[1:], time.Second)
 		if starts < 4 || starts > 25 || gap > 100*ms {
-			w.Errorf("%d starts in a minute, and a gap of %v, want 4 to 25 starts and at most 100ms", starts, gap)
+			w.Errorf("the failing worker started %d times in a minute (want 4 to 25), and a shard had no owner for %v (want at most 100ms)", starts, gap)
 		}
 	})
 }

@@ -44,7 +44,7 @@ func (h *host) replaceHungHolder(slots string) {
 	p.send("")
 	p.expect("lost", lockLost, "bystander released")
 	if got := p.limitMessages(); got != 2 {
-		h.Errorf("stderr names the limit %d times, want 2: the warning and the error", got)
+		h.Errorf("stderr mentions the time limit %d times, want 2: the warning and the error", got)
 	}
 	must(h.client.Renew(h.Context(), next)) // the late release has not affected the next holder
 }

@@ -106,7 +106,7 @@ func TestGrantExpiresBeforeItIsRead(t *testing.T) {
 		h.awaitWaiters("demo", 1)
 		check(h.client.Release(h.Context(), last))
 		if fence := p.acquired(); fence <= last.Fence {
-			h.Errorf("got the fence %d after %d, want a higher fence", fence, last.Fence)
+			h.Errorf("fence = %d, want it above the previous fence %d", fence, last.Fence)
 		}
 		p.release()
 	})
@@ -137,7 +137,7 @@ func TestHungAgent(t *testing.T) {
 		h.agent.suspend()
 		p.expect("lost")
 		if h.tellRedis("EXISTS", "peer:{demo}") != "1" {
-			h.Error("the lock was free before its holder knew")
+			h.Error("the lock expired in Redis before its holder reported the loss")
 		}
 		p.expect(lockLost)
 	})

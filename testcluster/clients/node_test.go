@@ -118,7 +118,7 @@ func TestNodePage(t *testing.T) {
 
 		elsewhere := []string{"app/charge/route.js", "instrumentation.js", "mocked.test.cjs", "orders.cjs", "orders.test.cjs"}
 		if left := slices.Sorted(maps.Keys(unused)); !slices.Equal(left, elsewhere) {
-			h.Errorf("did not run %s, and the Next.js and jest tests run %s", left, elsewhere)
+			h.Errorf("the manual's programs that were not run = %s, want only those of the Next.js and Jest tests: %s", left, elsewhere)
 		}
 	})
 }

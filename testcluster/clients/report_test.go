@@ -83,7 +83,7 @@ func TestReportNeverFailsItsCaller(t *testing.T) {
 		program := map[string][]string{"python": {"python3", "-B", "testdata/report.py"}, "node": {"node", "testdata/report.mjs"}}[h.language]
 		h.start(append(h.env, "PYTHONPATH=../../agent/api/python"), append(program, fmt.Sprint(h.agent.cmd.Process.Pid))...).exits()
 		if got := h.standing("web").Strikes; got != 0 {
-			h.Errorf("strikes after failures of objects that were not picked = %d, want 0", got)
+			h.Errorf("failures counted after reports about instances that were never picked = %d, want 0", got)
 		}
 	})
 }
@@ -99,7 +99,7 @@ func TestRecipeReportsEachInstanceOfAHostSeparately(t *testing.T) {
 			return refusing.requests.Load() >= 3 && h.standing("broken").Strikes > 0 && h.standing("healthy").LatencyMS != nil
 		})
 		if got := h.standing("refusing"); got.Strikes != 0 || got.LatencyMS != nil {
-			h.Errorf("after 404 responses, the standing = %+v, want no strike and no latency", got)
+			h.Errorf("outlier state after 404 responses = %+v, want no failure and no latency recorded", got)
 		}
 	})
 }

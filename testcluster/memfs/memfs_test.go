@@ -31,11 +31,11 @@ func TestMemFS(t *testing.T) {
 	data[0] = 'X'
 	got, err := m.ReadFile("/d/f")
 	if err != nil || string(got) != "one" {
-		t.Errorf("ReadFile = %q, %v, want one", got, err)
+		t.Errorf("ReadFile = %q, %v, want \"one\"", got, err)
 	}
 	got[0] = 'X'
 	if again, _ := m.ReadFile("/d/f"); string(again) != "one" {
-		t.Errorf("ReadFile after changing the returned slice = %q, want one", again)
+		t.Errorf("ReadFile after changing the returned slice = %q, want \"one\"", again)
 	}
 	if err := m.Rename("/d/f", "/d/e/g"); err != nil {
 		t.Fatal(err)
@@ -56,6 +56,6 @@ func TestMemFS(t *testing.T) {
 		}
 	}
 	if got, err := m.ReadFile("/d/e/g"); err != nil || string(got) != "one" {
-		t.Errorf("read from a full disk: %q, %v, want one", got, err)
+		t.Errorf("ReadFile on a full disk = %q, %v, want \"one\"", got, err)
 	}
 }

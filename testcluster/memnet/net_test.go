@@ -209,7 +209,7 @@ func TestAddresses(t *testing.T) {
 	_, a, b := twoHosts(memnet.Link{})
 	l := listen(t, a)
 	if addrOf(l).Port() == 0 {
-		t.Error("port 0 was not replaced")
+		t.Error("Listen on port 0 did not assign a port")
 	}
 	for _, tt := range []struct {
 		addr netip.AddrPort
@@ -492,7 +492,7 @@ func TestRefuseCutsStreams(t *testing.T) {
 		n.SetLink(a, b, memnet.Link{Refuse: true})
 		c.Write([]byte("x"))
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("sender: %v, want ECONNRESET", err)
+			t.Errorf("the sender's Read on a refusing link = %v, want ECONNRESET", err)
 		}
 		write(t, s, "are you there?")
 		if _, err := s.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, os.ErrDeadlineExceeded) {
@@ -519,7 +519,7 @@ func TestResetStreams(t *testing.T) {
 		_, a, b := twoHosts(memnet.Link{Latency: ms})
 		c, s := connect(t, a, b)
 		if a.Streams() != 1 || b.Streams() != 1 {
-			t.Errorf("streams: %d and %d, want 1 and 1", a.Streams(), b.Streams())
+			t.Errorf("the two hosts have %d and %d open streams, want 1 each", a.Streams(), b.Streams())
 		}
 		a.ResetStreams()
 		for _, end := range []net.Conn{c, s} {
@@ -528,7 +528,7 @@ func TestResetStreams(t *testing.T) {
 			}
 		}
 		if a.Streams() != 0 || b.Streams() != 0 {
-			t.Errorf("streams: %d and %d, want none", a.Streams(), b.Streams())
+			t.Errorf("the two hosts have %d and %d open streams, want none", a.Streams(), b.Streams())
 		}
 	})
 }
@@ -606,7 +606,7 @@ func TestPauseBlocksIOUntilResume(t *testing.T) {
 		wantRead(t, client, "held back")
 		for _, r := range got {
 			if strings.Contains(r.what, ":") || r.at != 5*time.Second {
-				t.Errorf("%s after %v, want no error after 5s", r.what, r.at)
+				t.Errorf("the operation %s finished after %v, want success after 5s", r.what, r.at)
 			}
 		}
 		if len(got) != 4 {
@@ -686,7 +686,7 @@ func TestHTTP(t *testing.T) {
 		write(t, slow, "GET / HT")
 		io.ReadAll(slow)
 		if got := time.Since(start); math.Abs(float64(got-5*time.Second)) > float64(10*ms) {
-			t.Errorf("cut after %v, want 5s", got)
+			t.Errorf("the server disconnected the slow client after %v, want 5s", got)
 		}
 		slow.Close()
 		tr.CloseIdleConnections()

@@ -74,7 +74,7 @@ func checkTasks(t *testing.T, output string) {
 		}
 		round := picks[:len(hostNames)]
 		if !slices.Equal(slices.Sorted(slices.Values(round)), hostNames) || !slices.Equal(picks[len(round):], round) {
-			t.Errorf("got %q, want tasks 1 to 6, twice round the hosts", run)
+			t.Errorf("the program printed %q, want tasks 1 to 6 assigned to the hosts in round-robin order", run)
 		}
 		firstPicks[picks[0]]++
 	}

@@ -62,7 +62,7 @@ func TestEveryInputHasItsTarget(t *testing.T) {
 		return nil
 	})
 	if err != nil || found == 0 {
-		t.Fatalf("found the inputs of %d targets: %v", found, err)
+		t.Fatalf("found saved inputs for %d fuzz targets (error %v), want at least 1", found, err)
 	}
 }
 

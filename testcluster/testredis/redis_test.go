@@ -73,14 +73,14 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 
 	r.Stall()
 	if err := brief.Set(ctx, "key", "stalled", 0).Err(); !errors.As(err, &timeout) || !timeout.Timeout() {
-		t.Errorf("stalled: %v, want a time-out", err)
+		t.Errorf("command while Redis hangs = %v, want a timeout", err)
 	}
 	r.Heal()
 	works("after a stall")
 
 	r.Pause()
 	if err := brief.Set(ctx, "key", "paused", 0).Err(); !errors.As(err, &timeout) || !timeout.Timeout() {
-		t.Errorf("paused: %v, want a time-out", err)
+		t.Errorf("command while Redis is paused = %v, want a timeout", err)
 	}
 	r.Resume()
 	works("after a pause")

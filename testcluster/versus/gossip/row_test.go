@@ -57,7 +57,7 @@ func TestRatios(t *testing.T) {
 		{ms(8), nil, "–"},
 	} {
 		if got := ratio(millis, c.ours, c.serf); got != c.want {
-			t.Errorf("%v beside %v: ratio = %q, want %q", c.serf, c.ours, got, c.want)
+			t.Errorf("ratio of serf's %v to our %v = %q, want %q", c.serf, c.ours, got, c.want)
 		}
 	}
 }
@@ -78,7 +78,7 @@ func TestRowsHaveScenarios(t *testing.T) {
 	slices.Sort(yielded)
 	slices.Sort(ids)
 	if !slices.Equal(ids, yielded) {
-		t.Errorf("rows are %v, scenarios yield %v", ids, yielded)
+		t.Errorf("the table has the rows %v, but the scenarios measure %v", ids, yielded)
 	}
 }
 

@@ -58,7 +58,7 @@ func TestRowsHaveScenarios(t *testing.T) {
 		for _, id := range s.rows {
 			yielded[id]++
 			if _, ok := rowOf(id); !ok {
-				t.Errorf("scenario %s yields %q, which is no row", s.name, id)
+				t.Errorf("scenario %s measures %q, which is not a row of the table", s.name, id)
 			}
 		}
 	}

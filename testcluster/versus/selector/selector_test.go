@@ -60,7 +60,7 @@ func TestShortRunProducesAllTables(t *testing.T) {
 	begun := time.Now()
 	for want, table := range map[int]table{len(picks): measurePicks(s), len(updates): measureUpdates(s), len(churned): measureQuality(s)} {
 		if len(table.lines) != want {
-			t.Errorf("got %d lines, want %d", len(table.lines), want)
+			t.Errorf("the results table has %d rows, want %d", len(table.lines), want)
 		}
 		var out strings.Builder
 		s.print(&out, table)
