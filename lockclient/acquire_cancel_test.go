@@ -54,7 +54,7 @@ func wantFree(t *testing.T, w locktest.Env, names ...string) {
 
 // While Redis is stalled, a cancelled call returns on time wherever it was blocked, and leaves no
 // lock behind.
-func TestCancelDuringStallReturnsAndLeavesNoLock(t *testing.T) {
+func TestAcquireCancelledWhileRedisHangsReturnsAndLeavesNoLock(t *testing.T) {
 	acquire := func(c *lockclient.Client) func(context.Context) error {
 		return func(ctx context.Context) error {
 			_, err := c.Acquire(ctx, "demo")

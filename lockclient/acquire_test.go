@@ -13,7 +13,7 @@ import (
 )
 
 // When a wait times out, the error says whether the lock was held or Redis was unresponsive.
-func TestWaitTimeoutSaysHeldOrUnavailable(t *testing.T) {
+func TestTimeoutErrorDistinguishesHeldLockFromUnavailableRedis(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)

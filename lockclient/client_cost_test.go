@@ -50,7 +50,7 @@ func TestHeartbeatRoundsDoNotOverlap(t *testing.T) {
 }
 
 // A new shared request reads only a few of the holds, however many there are.
-func TestSharedRequestReadsFewHolds(t *testing.T) {
+func TestSharedAcquireReadsABoundedNumberOfHolders(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t)
 	c := s.Client(t)
@@ -99,7 +99,7 @@ func TestResentRequestTakesOneSlotAmongManyHolders(t *testing.T) {
 }
 
 // Only the first Resume reads the full list of a shared lock's holders. No other operation does.
-func TestNoOperationReadsAllHolds(t *testing.T) {
+func TestOnlyTheFirstResumeReadsAllSharedHolders(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		const readers = 20
 		var fullReads atomic.Int64

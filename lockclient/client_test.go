@@ -158,7 +158,7 @@ func TestDoFailsIfTheClientCloses(t *testing.T) {
 	})
 }
 
-func TestElectReturnsCause(t *testing.T) {
+func TestElectReturnsTheContextsCancellationCause(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()

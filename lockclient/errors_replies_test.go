@@ -130,7 +130,7 @@ func TestClientFollowsMovedAndAsk(t *testing.T) {
 
 // Acquire keeps waiting while Redis blocks scripts but responds to pings, as during CLIENT PAUSE
 // WRITE. The longer pause exceeds the reply timeout.
-func TestPausedWritesAreWaitedOut(t *testing.T) {
+func TestAcquireKeepsWaitingWhileRedisPausesWrites(t *testing.T) {
 	for _, pause := range []time.Duration{4500 * time.Millisecond, 70 * time.Second} {
 		t.Run(pause.String(), func(t *testing.T) {
 			withEitherClient(t, func(t *testing.T, w locktest.Env, c *lockclient.Client) {

@@ -162,7 +162,7 @@ func TestErrorRepliesMapToCausesAndShowInStats(t *testing.T) {
 }
 
 // A client that only reads, such as an agent that is scraped, learns that Redis accepts writes again.
-func TestReadingClientNoticesThatWritesWorkAgain(t *testing.T) {
+func TestLastErrorClearsWhenRedisAcceptsWritesAgain(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		locktest.Hold(t, c, "demo").Release(t.Context())

@@ -11,7 +11,7 @@ import (
 
 // Examine passes with the minimal ACL. It detects missing channel permissions, which otherwise
 // affect only waiters.
-func TestExamine(t *testing.T) {
+func TestExamineAcceptsMinimalACLAndDetectsMissingChannelPermissions(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
 	config := func(edit ...func(*lockclient.Config)) lockclient.Config {

@@ -29,7 +29,7 @@ var steps = []struct {
 	{"9007199254740992", false}, // equal to the previous fence as a float64
 }
 
-func TestFenceCheckLua(t *testing.T) {
+func TestFenceCheckLuaRejectsStaleFences(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		c := w.Admin()
 		check := redis.NewScript(lockclient.FenceCheckLua)
@@ -51,7 +51,7 @@ func TestFenceCheckLua(t *testing.T) {
 }
 
 // FenceCheckSQL is tested with Python's SQLite, which most machines have.
-func TestFenceCheckSQL(t *testing.T) {
+func TestFenceCheckSQLRejectsStaleFences(t *testing.T) {
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		testenv.Unavailable(t, "sql", "no python3 with sqlite3 to run SQL in: install it to run this test")

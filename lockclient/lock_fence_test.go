@@ -20,7 +20,7 @@ func wantFenceLife(t *testing.T, w locktest.Env, when string, want time.Duration
 
 // Every grant and renewal extends the fence key's expiry, so the key outlives the hold but is
 // eventually removed.
-func TestFenceOutlastsItsHolds(t *testing.T) {
+func TestFenceKeyExpiresLaterThanTheLock(t *testing.T) {
 	for name, opts := range map[string][]lockclient.Option{
 		"exclusive": nil,
 		"shared":    {lockclient.Shared()},
@@ -53,7 +53,7 @@ func TestFenceOutlastsItsHolds(t *testing.T) {
 	}
 }
 
-func TestFenceOutlastsAtLeast(t *testing.T) {
+func TestFenceKeyExpiresLaterThanTheAtLeastPeriod(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		l := locktest.Hold(t, w.WithSafeTTL().Client("a"), "demo")
 		if err := l.AtLeast(lockclient.MaxAtLeast); err != nil {

@@ -37,7 +37,7 @@ func recordRun(t *testing.T, c *lockclient.Client, r lockclient.RunReport) {
 	}
 }
 
-func TestHistoryOutcomes(t *testing.T) {
+func TestHistoryReportsTheOutcomeOfEachRun(t *testing.T) {
 	t.Parallel()
 	server := miniredis.RunT(t)
 	c := locktest.Started(t, lockclient.Config{URL: "redis://" + server.Addr(), Node: "a"})
@@ -142,7 +142,7 @@ func TestRejectedHistoryWriteIsNotALockError(t *testing.T) {
 	}
 }
 
-func TestExpectationLastsUntilItIsEnded(t *testing.T) {
+func TestExpectedJobIntervalPersistsAcrossRunsUntilCleared(t *testing.T) {
 	t.Parallel()
 	const key = "peer:history:{v1}:runs"
 	server := miniredis.RunT(t)
@@ -192,7 +192,7 @@ func TestExpectationLastsUntilItIsEnded(t *testing.T) {
 	check("forgotten by v0.6.0", 0, "")
 }
 
-func TestStopCauseStaysWithItsRun(t *testing.T) {
+func TestHistoryStoresTheStopCauseOfEachRun(t *testing.T) {
 	t.Parallel()
 	c := locktest.Started(t, lockclient.Config{URL: "redis://" + miniredis.RunT(t).Addr()})
 	for i, r := range []lockclient.RunReport{

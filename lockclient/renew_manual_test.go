@@ -76,7 +76,7 @@ func TestManualLockIsNotRenewedWithOtherLocks(t *testing.T) {
 	})
 }
 
-func TestRenewReportsStallReleaseAndForcedRelease(t *testing.T) {
+func TestRenewFailsIfRedisHangsOrTheLockWasReleased(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		ctx := t.Context()
 		a := w.Client("a")

@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-func TestResume(t *testing.T) {
+func TestResumeNeedsTheSecretAndKeepsTheFenceAndTTL(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		ctx := t.Context()
@@ -184,7 +184,7 @@ func TestCompetingResumesLeaveOneHolder(t *testing.T) {
 	}
 }
 
-func TestResumeNeedsNoChannels(t *testing.T) {
+func TestResumeWorksWithoutPubSubChannels(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t)
 	s.Need("6.2")

@@ -354,7 +354,7 @@ func threePrimaries(t *testing.T) []*locktest.Server {
 
 // When one Cluster primary is down, the error includes its address and locks on other primaries
 // still work.
-func TestDeadPrimaryIsNamed(t *testing.T) {
+func TestErrorNamesTheClusterPrimaryThatIsDown(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	nodes := threePrimaries(t)

@@ -96,7 +96,7 @@ func TestRequestToHungPrimarySucceedsAfterFailover(t *testing.T) {
 }
 
 // A dead primary stays in the reply to CLUSTER SHARDS, both before and after it is replaced.
-func TestOwnClusterClientRecoversFromAFailedPrimary(t *testing.T) {
+func TestCallerSuppliedClusterClientRecoversFromAFailedPrimary(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	nodes := threePrimaries(t)

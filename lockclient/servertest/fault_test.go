@@ -78,7 +78,7 @@ func TestHolderLearnsOfLossBeforeTheNextGrant(t *testing.T) {
 
 // Redis stalls for twice the TTL. The holder loses the lock on time, and the waiter acquires it
 // once Redis resumes.
-func TestStalledRedisExpiresHolderAndKeepsWaiter(t *testing.T) {
+func TestHungRedisExpiresTheLockButKeepsTheWaiterQueued(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -108,7 +108,7 @@ func TestStalledRedisExpiresHolderAndKeepsWaiter(t *testing.T) {
 
 // Redis is down for a while and restarts without its data. Waiters keep their order, and fences
 // keep increasing.
-func TestEmptyRestartKeepsWaiterAndFenceOrder(t *testing.T) {
+func TestRedisDataLossKeepsTheWaiterAndFencesIncreasing(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -178,7 +178,7 @@ func TestQuietAfterStartOutlastsTheOldLease(t *testing.T) {
 
 // When Redis restarts without its data, the holder finds out on reconnecting rather than at its
 // next renewal.
-func TestHolderDetectsEmptyRestartOnReconnect(t *testing.T) {
+func TestHolderDetectsRedisDataLossOnReconnect(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		l := locktest.Hold(t, a, "demo")
@@ -660,7 +660,7 @@ func TestDeletedOrOverwrittenKeyLosesTheLock(t *testing.T) {
 }
 
 // ForceRelease notifies the holder and grants the lock to the next waiter in one round trip.
-func TestForceRelease(t *testing.T) {
+func TestForceReleaseNotifiesTheHolderAndGrantsToTheNextWaiter(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		a := w.Client("a")

@@ -211,7 +211,7 @@ type lockCell struct {
 
 // Each guarantee holds for every lock mode and topology. The three modes share a server, so they
 // experience the same fault.
-func TestGuarantees(t *testing.T) {
+func TestGuaranteesHoldForEveryFaultLockModeAndTopology(t *testing.T) {
 	slow.Test(t) // not parallel: it starts dozens of servers
 	for i, topology := range topologies {
 		t.Run(topology.name, func(t *testing.T) {
@@ -427,8 +427,8 @@ func commandsSoFar(d *deployment) int {
 	return n
 }
 
-// The manual's table of faults has exactly the rows that TestGuarantees tests.
-func TestManualHasTheGuarantees(t *testing.T) {
+// The manual's table of faults has exactly the rows that TestGuaranteesHoldForEveryFaultLockModeAndTopology tests.
+func TestManualListsExactlyTheTestedGuarantees(t *testing.T) {
 	var want strings.Builder
 	for _, g := range guarantees {
 		newRequest := "is served"

@@ -225,7 +225,7 @@ func (h *scriptCounter) count(cmds ...redis.Cmder) {
 
 // Every feature works on each kind of deployment, with TLS, and with each documented ACL or the
 // caller's own client.
-func TestManaged(t *testing.T) {
+func TestManagedRedisSupportsEveryFeature(t *testing.T) {
 	slow.Test(t) // not parallel: its hundreds of TLS handshakes take both cores from the other tests
 	locktest.StartRedis(t).Need("7.0")
 	byAddress := t.TempDir()
@@ -458,7 +458,7 @@ func TestManagedSecretsReplaced(t *testing.T) {
 
 // The managed Redis tests and the manual's steps also pass with Valkey.
 func TestValkeyPassesManagedAndManualTests(t *testing.T) {
-	slow.Full(t) // not parallel, like TestManaged
+	slow.Full(t) // not parallel, like TestManagedRedisSupportsEveryFeature
 	runWithServer(t, "valkey-server", "^Test(Managed|ManualSteps)", "TestManagedSecretsReplaced")
 }
 

@@ -91,7 +91,7 @@ func requireData(t *testing.T, s *locktest.Server) {
 
 // The manual's setup steps survive a Redis crash after each one, and a lock stays held through the
 // password change.
-func TestManualStepsForOneServer(t *testing.T) {
+func TestManualStepsForOneServerSurviveRedisCrashes(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for _, save := range []string{"CONFIG REWRITE", "ACL SAVE"} {

@@ -14,7 +14,7 @@ import (
 // The manual promises that a command survives a Redis outage of almost TTL/2 minus its grace
 // period. In the worst case, the outage starts when a renewal is due (TTL/3 into the lease) and
 // ends just after a failed attempt (TTL/6 before the next one).
-func TestHoldersOutliveAnOutage(t *testing.T) {
+func TestHoldersKeepTheirLocksDuringAShortRedisOutage(t *testing.T) {
 	slow.Simulation(t)
 	for name, begin := range map[string]func(testredis.Redis) (end func()){
 		"refused": func(r testredis.Redis) func() { r.Cut(); return r.Heal },

@@ -130,7 +130,7 @@ func clientKinds(p *failoverSet, nodes []*locktest.Server) []clientKind {
 		{"NewFailoverClient", p.url(), false, func(o *redis.UniversalOptions) redis.UniversalClient {
 			o.RouteByLatency = false // go-redis panics if this is set
 			o.RouteRandomly = false
-			o.ReadOnly = false // see TestOwnClientForWrongServerKindFails
+			o.ReadOnly = false // see TestCallerSuppliedClientForWrongServerKindFails
 			return redis.NewFailoverClient(failover(o))
 		}},
 		{"NewFailoverClusterClient", p.url(), true, func(o *redis.UniversalOptions) redis.UniversalClient {
@@ -209,13 +209,13 @@ func clientUses() []clientUse {
 }
 
 // The lock guarantees hold for every kind of go-redis client, however the program configures it.
-func TestOwnClientsKeepTheLockGuarantees(t *testing.T) {
+func TestCallerSuppliedClientsKeepTheLockGuarantees(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	testOwnClients(t, clientKinds(startFailoverSet(t), threePrimaries(t)), clientUses()[:2])
 }
 
-func TestOwnClientsWorkWithEveryOption(t *testing.T) {
+func TestCallerSuppliedClientsWorkWithEveryOption(t *testing.T) {
 	slow.Full(t) // not parallel, because the subtests would starve other tests of CPU
 	nodes := threePrimaries(t)
 	for _, n := range nodes {
@@ -328,7 +328,7 @@ func keepsGuarantees(t *testing.T, c, other *lockclient.Client) {
 
 // With WaitReplicas, a grant succeeds even if replication takes longer than the client's read
 // timeout. A ClusterClient behind a proxy cannot support WAIT, and the error explains the fix.
-func TestOwnClientsWaitForASlowReplica(t *testing.T) {
+func TestCallerSuppliedClientsWaitForASlowReplica(t *testing.T) {
 	slow.Full(t)
 	p := startFailoverSet(t)
 	nodes := threePrimaries(t)
@@ -374,7 +374,7 @@ var errBreakerOpen = errors.New("the circuit breaker is open")
 
 func (refusingClient) Process(context.Context, redis.Cmder) error { return errBreakerOpen }
 
-func TestErrorOfAWrapperIsReturned(t *testing.T) {
+func TestTryAcquireReturnsTheErrorOfARedisClientWrapper(t *testing.T) {
 	rdb := redis.NewClient(&redis.Options{Dialer: noNetwork})
 	defer rdb.Close()
 	if _, err := locktest.Started(t, lockclient.Config{Redis: refusingClient{rdb}}).TryAcquire(t.Context(), "demo"); !errors.Is(err, errBreakerOpen) {
@@ -384,7 +384,7 @@ func TestErrorOfAWrapperIsReturned(t *testing.T) {
 
 // Start does not connect, so a client for the wrong kind of server fails on first use, with an
 // explanation.
-func TestOwnClientForWrongServerKindFails(t *testing.T) {
+func TestCallerSuppliedClientForWrongServerKindFails(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	node := locktest.Started(t, lockclient.Config{Redis: threePrimaries(t)[0].Admin()})
@@ -409,7 +409,7 @@ func hidden(rdb redis.UniversalClient) redis.UniversalClient {
 	return rdb
 }
 
-func TestStartRejectsOnlyUnsupportedOwnClients(t *testing.T) {
+func TestStartRejectsOnlyUnsupportedRedisClients(t *testing.T) {
 	single := redis.NewClient(&redis.Options{Addr: "db.test:1", DB: 2, Dialer: noNetwork})
 	cluster := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{"db.test:1"}, Dialer: noNetwork})
 	failover := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: []string{"db.test:1"}, Dialer: noNetwork})
@@ -452,7 +452,7 @@ func TestStartRejectsOnlyUnsupportedOwnClients(t *testing.T) {
 	}
 }
 
-func TestClosedOwnClientReportsErrClosed(t *testing.T) {
+func TestClosedCallerSuppliedClientReportsErrClosed(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		var rdb redis.UniversalClient
 		c := w.Client("a", withOwnClient(t, w), func(cfg *lockclient.Config) { rdb = cfg.Redis })

@@ -90,7 +90,7 @@ func withOwnClient(t *testing.T, w locktest.Env) func(*lockclient.Config) {
 
 // ForceRelease is never retried, even by the caller's own Redis client, because a retry would evict
 // the next holder.
-func TestForceReleaseRunsOnce(t *testing.T) {
+func TestForceReleaseIsNotRetriedByTheRedisClient(t *testing.T) {
 	for _, callers := range []bool{false, true} {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 			lose := &locktest.ReplyDropper{Meanwhile: func() {}}
@@ -116,7 +116,7 @@ func TestForceReleaseRunsOnce(t *testing.T) {
 	}
 }
 
-func TestOwnClientWithDeadConnectionsKeepsItsLock(t *testing.T) {
+func TestCallerSuppliedClientWithDeadConnectionsKeepsItsLock(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		f := &locktest.Firewall{}
 		l := locktest.Hold(t, w.Client("a", f.Between(w.Host("a")), withOwnClient(t, w)), "demo")
@@ -129,7 +129,7 @@ func TestOwnClientWithDeadConnectionsKeepsItsLock(t *testing.T) {
 	})
 }
 
-func TestOwnClientConfigIsValidated(t *testing.T) {
+func TestConfigWithCallerSuppliedClientIsValidated(t *testing.T) {
 	rdb := redis.NewClient(&redis.Options{Addr: "db.test:1", DB: 2})
 	ring := redis.NewRing(&redis.RingOptions{})
 	defer rdb.Close()

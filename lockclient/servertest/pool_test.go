@@ -55,7 +55,7 @@ func (h inPlacePrefix) ProcessPipelineHook(next redis.ProcessPipelineHook) redis
 
 // Redis lacks the script, so the request is sent twice. A hook that rewrites keys in place must not
 // prefix them twice.
-func TestEachAttemptHasItsOwnArguments(t *testing.T) {
+func TestKeyRewritingHookDoesNotPrefixAResentRequestTwice(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		rdb := locktest.ProgramClient(w, &locktest.Firewall{}, redis.Options{})
 		rdb.AddHook(inPlacePrefix{})

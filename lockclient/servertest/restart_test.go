@@ -14,7 +14,7 @@ import (
 
 // Redis loses all its data, or restores an old snapshot. Waiters are still served in their original
 // order, whichever reconnects first.
-func TestOrderKeptOverRestart(t *testing.T) {
+func TestWaitersKeepTheirOrderAcrossARedisRestart(t *testing.T) {
 	for _, lost := range []struct {
 		what string
 		lose func(t *testing.T, w locktest.Env)
@@ -80,7 +80,7 @@ func TestOrderKeptOverRestart(t *testing.T) {
 	}
 }
 
-// restartLocks is the number of locks in TestOrderKeptOverRestart. A single lock could get the
+// restartLocks is the number of locks in TestWaitersKeepTheirOrderAcrossARedisRestart. A single lock could get the
 // right order by chance.
 const restartLocks = 4
 

@@ -409,7 +409,7 @@ func TestQuietAfterStartIgnoresSentinelUptime(t *testing.T) {
 }
 
 // When all Sentinels fail, the error is permanent only if each Sentinel's error is permanent.
-func TestSentinelErrorIsPermanentOnlyIfAllAre(t *testing.T) {
+func TestErrorIsPermanentOnlyIfEverySentinelFailsPermanently(t *testing.T) {
 	t.Parallel()
 	primary := locktest.StartRedis(t)
 	sentinels, url := startPassiveSentinels(t, primary)

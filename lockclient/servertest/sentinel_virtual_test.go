@@ -150,7 +150,7 @@ func TestSentinelWithHighestEpochWins(t *testing.T) {
 
 // A new client waits up to a second for a majority of the Sentinels, instead of trusting the first
 // reply.
-func TestDialAwaitsMostSentinels(t *testing.T) {
+func TestDialWaitsForAMajorityOfSentinels(t *testing.T) {
 	for _, tt := range []struct {
 		name        string
 		fault       func(s []*fakeSentinel)
@@ -217,7 +217,7 @@ func TestSilentSentinelsAreNotAwaitedAgain(t *testing.T) {
 	})
 }
 
-func TestSpareSentinels(t *testing.T) {
+func TestClientUsesDiscoveredSentinelsIfTheConfiguredSentinelFails(t *testing.T) {
 	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		c := w.listing(1)
 		w.uses(c, w.a)
@@ -301,7 +301,7 @@ func TestClientSurvivesSentinelAndPrimaryOutages(t *testing.T) {
 	})
 }
 
-func TestFailoverEndsADial(t *testing.T) {
+func TestFailoverAbortsADialToTheHungPrimary(t *testing.T) {
 	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		w.a.Stall()
 		time.AfterFunc(500*time.Millisecond, func() { w.name(w.b, 1, 0, 1, 2) })

@@ -59,7 +59,7 @@ func TestErrorRepliesMapToMessagesAndFixes(t *testing.T) {
 
 // Redis reports only the script line of a refused command, so the client looks up the command's
 // name.
-func TestRefusedCommandIsNamed(t *testing.T) {
+func TestErrorNamesTheCommandThatRedisRefused(t *testing.T) {
 	const source = "local call = redis.call\nlocal t = call('TIME')\nreturn redis.call(ARGV[1], 'channel', '')\n"
 	for reply, want := range map[string]string{
 		"ERR This Redis command is not allowed from script script: 1a, on @user_script:2.":                                       "it refuses the command TIME inside a script",

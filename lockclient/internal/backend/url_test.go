@@ -156,7 +156,7 @@ func TestParseURLAcceptsGoRedisURLs(t *testing.T) {
 	}
 }
 
-func TestRefusedParameterIsNamed(t *testing.T) {
+func TestParseURLErrorNamesTheRejectedParameter(t *testing.T) {
 	for raw, name := range map[string]string{
 		"redis://a?ssl_cert_reqs=none":       "ssl_cert_reqs",
 		"redis://:p@a?dial_timeout=soon":     "dial_timeout",

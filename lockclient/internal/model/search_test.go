@@ -324,7 +324,7 @@ var modelSearches = sync.OnceValue(func() []*modelSearch {
 	return all
 })
 
-func TestModel(t *testing.T) {
+func TestModelSearchFindsNoInvariantViolation(t *testing.T) {
 	slow.Simulation(t)
 	for _, r := range modelSearches() {
 		t.Log(r)
@@ -336,8 +336,8 @@ func TestModel(t *testing.T) {
 	}
 }
 
-// TestModelFurther searches the configurations listed in PEER_MODEL.
-func TestModelFurther(t *testing.T) {
+// TestModelInvariantsHoldForConfigurationsFromTheEnvironment searches the configurations listed in PEER_MODEL.
+func TestModelInvariantsHoldForConfigurationsFromTheEnvironment(t *testing.T) {
 	for text := range strings.SplitSeq(os.Getenv("PEER_MODEL"), ",") {
 		if text == "" {
 			continue

@@ -62,7 +62,7 @@ func (h *smallHistory) members(key string) []string {
 	return members
 }
 
-func TestCrashLoopKeepsTheLastSuccessAndOtherNames(t *testing.T) {
+func TestCrashLoopDoesNotEvictTheLastSuccessOrOtherJobs(t *testing.T) {
 	h := newSmallHistory(t)
 	for range 3 {
 		h.run("nightly", "periodic", "0")
@@ -167,7 +167,7 @@ func TestSemaphoresDoNotEvictAPeriodicJob(t *testing.T) {
 }
 
 // Jobs are still recorded when an election has more shards than the history's limit on names.
-func TestShardsLeaveSpaceForJobs(t *testing.T) {
+func TestJobsAreStillRecordedWhenShardsExceedTheNameLimit(t *testing.T) {
 	h := newSmallHistory(t)
 	h.record(script.Report{Name: "nightly", Kind: "periodic", Expect: time.Hour})
 	for i := range 10 {
@@ -192,7 +192,7 @@ func TestExpiredSummariesAreEvictedForNewOnes(t *testing.T) {
 	}
 }
 
-func TestHistoryBeginsAnewAfterAnEviction(t *testing.T) {
+func TestHistoryIsResetIfRedisEvictsItsNameIndex(t *testing.T) {
 	h := newSmallHistory(t)
 	h.run("old", "job", "0")
 	h.server.Del("peer:history:{v1}:names")
