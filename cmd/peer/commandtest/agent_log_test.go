@@ -16,7 +16,7 @@ import (
 
 // The reader of an agent's log stalls, and then closes the pipe. The agent keeps answering, reports
 // the dropped lines, and exits cleanly.
-func TestAgentOutlivesTheReaderOfItsLog(t *testing.T) {
+func TestAgentKeepsRunningIfItsLogPipeBlocksOrCloses(t *testing.T) {
 	testenv.NeedsUnix(t, "signals")
 	t.Parallel()
 	dir := testenv.ShortDir(t)

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
 )
 
-func TestSignalEndsTheWaitForTheNetwork(t *testing.T) {
+func TestWaitForNetworkIsInterruptedBySIGTERMButNotSIGHUP(t *testing.T) {
 	cfg := agent.DefaultConfig()
 	cfg.Bind = `{{ GetInterfaceIP "nosuch0" }}:7946`
 	cfg.Seams.Logger = hclog.NewNullLogger()

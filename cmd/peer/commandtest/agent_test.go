@@ -179,7 +179,7 @@ func TestCommandEnvironmentHasNoSecrets(t *testing.T) {
 
 // An agent is found at its socket even if its TCP address is not the default, or if http.socket has
 // changed since it started. No other agent is mistaken for it.
-func TestAgentAddr(t *testing.T) {
+func TestAgentAddrFindsTheSocketOfTheRightAgent(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	dir := testenv.ShortDir(t)
 	t.Setenv("XDG_RUNTIME_DIR", dir)

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-func TestChangesSayIfARestartLosesThem(t *testing.T) {
+func TestCommandsWarnIfTheAgentCannotPersistAChange(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for _, test := range []struct {

@@ -13,7 +13,7 @@ import (
 
 // The help texts hard-code these defaults, so only a behavioural test can detect a change to them.
 
-func TestLockAndElectDefaultTTL(t *testing.T) {
+func TestLockAndElectTTLDefaultsTo15Seconds(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	locks := lockClient(t, r)
@@ -27,7 +27,7 @@ func TestLockAndElectDefaultTTL(t *testing.T) {
 	}
 }
 
-func TestLockDefaultGrace(t *testing.T) {
+func TestLockGracePeriodDefaultsTo5Seconds(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	// COMMAND leaves behind a child that ignores TERM, so the child survives for the full grace

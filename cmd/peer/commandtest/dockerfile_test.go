@@ -31,7 +31,7 @@ func findLines(t *testing.T, file, pattern string) (found []string) {
 
 // These checks need no container engine: the Dockerfile agrees with the rest of the repository, and
 // the binary accepts its commands.
-func TestDockerfile(t *testing.T) {
+func TestDockerfileIsValid(t *testing.T) {
 	testenv.NeedsUnix(t, "a shell")
 	const file = "../packaging/Dockerfile"
 	for _, c := range []struct{ pattern, other, there string }{
@@ -74,7 +74,7 @@ func TestDockerfile(t *testing.T) {
 }
 
 // The Docker build context includes every tracked file, and excludes everything that git ignores.
-func TestDockerignore(t *testing.T) {
+func TestDockerignoreExcludesIgnoredFilesButNoTrackedFiles(t *testing.T) {
 	patterns := findLines(t, "../../../.dockerignore", `(?:\*\*/)?([^#\n].*)`)
 	for _, p := range findLines(t, "../../../.gitignore", `([^#\n].*)`) {
 		if !slices.Contains(patterns, p) {
@@ -91,7 +91,7 @@ func TestDockerignore(t *testing.T) {
 }
 
 // Debian policy requires the maintainer field to have a name and an email address.
-func TestPackageMaintainer(t *testing.T) {
+func TestPackageMaintainerHasANameAndAnEmailAddress(t *testing.T) {
 	if a, err := mail.ParseAddress(findLines(t, "../packaging/nfpm.yaml", `maintainer: (.*)`)[0]); err != nil || a.Name == "" {
 		t.Errorf("parsed maintainer = %v, %v, want a name and an email address", a, err)
 	}

@@ -164,7 +164,7 @@ func TestOnlyTheUnhealthyShardFailsOver(t *testing.T) {
 	}
 }
 
-func TestCheckWithoutFailoverStopsNothing(t *testing.T) {
+func TestFailingCheckDoesNotStopCommandIfFailoverIsOff(t *testing.T) {
 	e := newElectionCluster(t, "a")
 	health := e.startHealthEndpoint(1)
 	a := e.startCandidate("a", "--check="+health.url, "--check-interval=500ms")
@@ -187,7 +187,7 @@ func TestCheckIntervalReachesTheAgent(t *testing.T) {
 	testenv.Eventually(t, "the agent probes often", func() bool { return health.probes.Load() >= 30 })
 }
 
-func TestElectCheckAndPriorityUsage(t *testing.T) {
+func TestElectRejectsInvalidCheckAndPriorityFlags(t *testing.T) {
 	t.Parallel()
 	check := "--check tcp://" + freeAddr()
 	for flags, want := range map[string]string{

@@ -14,7 +14,7 @@ import (
 
 // A standby starts its guard while it is still waiting. --prefix-output must work once the standby
 // is elected, whether it locks directly in Redis or through the agent.
-func TestPrefixOutputOfALeader(t *testing.T) {
+func TestPrefixOutputWorksAfterAStandbyIsElected(t *testing.T) {
 	for _, host := range []string{"a", "b"} {
 		t.Run(host, func(t *testing.T) {
 			e := newElectionCluster(t, host)
@@ -42,7 +42,7 @@ func TestPrefixOutputOfALeader(t *testing.T) {
 	}
 }
 
-func TestPrefixOutputOfShards(t *testing.T) {
+func TestPrefixOutputLabelsEachLineWithItsShard(t *testing.T) {
 	e := newElectionCluster(t, "a")
 	// Each worker writes its lines in two pieces. Its first run fails in the middle of a line.
 	const worker = `cd "$0"; s=$PEER_SHARD

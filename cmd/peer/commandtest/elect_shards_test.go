@@ -112,7 +112,7 @@ func (e *electionCluster) awaitOwners(seenBy string, want map[string]int) (terms
 	return terms
 }
 
-func TestElectShards(t *testing.T) {
+func TestElectRebalancesShardsWithOneWorkerPerShard(t *testing.T) {
 	e := newElectionCluster(t, "a", "b", "c")
 	flags := []string{"--shards=6", "--service=mail", "--port=9000"}
 	a := e.startCandidate("a", flags...)
@@ -178,7 +178,7 @@ func TestElectShards(t *testing.T) {
 }
 
 // With the example configuration, HAProxy sends every request to the leader.
-func TestExampleLeaderBehindHAProxy(t *testing.T) {
+func TestExampleHAProxySendsEveryRequestToTheLeader(t *testing.T) {
 	slow.Full(t)
 	e := newElectionCluster(t, "a", "b")
 	haproxy := requireTool(t, "haproxy")
@@ -214,7 +214,7 @@ func TestExampleLeaderBehindHAProxy(t *testing.T) {
 	awaitBackends(t, addr, "a")
 }
 
-func TestElectUsage(t *testing.T) {
+func TestElectRejectsInvalidFlags(t *testing.T) {
 	t.Parallel()
 	for flags, want := range map[string]string{
 		"--shards 0":                           "want 1 to 256",

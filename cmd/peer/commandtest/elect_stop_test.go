@@ -94,7 +94,7 @@ func TestHUPRestartKeepsTheLeader(t *testing.T) {
 // If COMMAND no longer exists, a restart on HUP stops at the first worker, and the other workers
 // keep running. The case where COMMAND starts and then fails depends on a one-second window, so
 // package elector tests it in virtual time.
-func TestHUPRestartEndsAtAFailure(t *testing.T) {
+func TestRestartOnHUPStopsAtTheFirstWorkerThatFails(t *testing.T) {
 	e := newElectionCluster(t, "a")
 	shell := filepath.Join(t.TempDir(), "sh")
 	if err := os.Symlink("/bin/sh", shell); err != nil {
@@ -112,7 +112,7 @@ func TestHUPRestartEndsAtAFailure(t *testing.T) {
 	}
 }
 
-func TestHUPRestartWaitsForTheCheck(t *testing.T) {
+func TestRestartOnHUPWaitsForEachWorkersHealthCheck(t *testing.T) {
 	e := newElectionCluster(t, "a")
 	var healthy atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -140,7 +140,7 @@ func TestHUPRestartWaitsForTheCheck(t *testing.T) {
 const stubbornWorker = `trap 'echo term >>"$0"' TERM; trap 'echo hup >>"$0"' HUP; echo start >>"$0"
 	until test -e "$0.end"; do sleep 0.02; done 2>/dev/null; exit 7`
 
-func TestOnHUP(t *testing.T) {
+func TestOnHUPFlagSelectsHowElectHandlesSIGHUP(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -168,7 +168,7 @@ func TestOnHUP(t *testing.T) {
 	touch(t, d.path+".end")
 }
 
-func TestStopTimeout(t *testing.T) {
+func TestStopTimeoutSetsHowLongCommandHasToExit(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	// stopping returns a leader whose COMMAND has received TERM.
@@ -206,7 +206,7 @@ func TestStopTimeout(t *testing.T) {
 	})
 }
 
-func TestStopUsage(t *testing.T) {
+func TestElectRejectsInvalidStopFlags(t *testing.T) {
 	t.Parallel()
 	for flag, want := range map[string]string{"--stop-timeout=0": "want 10ms or more", "--on-hup=reload": "want stop, forward or restart"} {
 		if p := peerElect(t, nil, flag, "x", "--", "true"); p.run() != exit.Usage || !p.stderrContains(want)() {

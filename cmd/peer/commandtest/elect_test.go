@@ -61,7 +61,7 @@ func (d lineLog) awaitFence(n int) uint64 {
 	return v
 }
 
-func TestElectOneAfterTheOther(t *testing.T) {
+func TestElectRunsCandidatesOneAtATime(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -144,7 +144,7 @@ func TestElectCampaignsAgainAfterAFailure(t *testing.T) {
 }
 
 // While a failed candidate backs off, another one is elected.
-func TestElectLetsAnotherLeadDuringBackoff(t *testing.T) {
+func TestStandbyIsElectedWhileAFailedCandidateBacksOff(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -238,7 +238,7 @@ func TestElectRetriesARejectedPassword(t *testing.T) {
 
 // A leader that is cut off from Redis loses the leadership, and another candidate is elected. By then
 // the first COMMAND and all its descendants are dead, although they ignore TERM.
-func TestElectKillsCutOffLeaderBeforeTheNextStarts(t *testing.T) {
+func TestElectKillsPartitionedLeaderBeforeItsSuccessorStarts(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -367,7 +367,7 @@ func TestElectExitsOnASignal(t *testing.T) {
 	}
 }
 
-func TestElectRefuses(t *testing.T) {
+func TestElectRejectsBadArgumentsAndUnrunnableCommands(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	for _, c := range []struct {
@@ -391,7 +391,7 @@ func TestElectRefuses(t *testing.T) {
 
 // Redis first rejects a candidate's commands. The candidate is later elected through the agent, and
 // then killed. Its COMMAND must exit before another process acquires the lock.
-func TestElectLeadsAloneAfterARefusal(t *testing.T) {
+func TestLeadersDoNotOverlapAfterRedisRejectedACandidate(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)

@@ -24,7 +24,7 @@ func eventWait(t *testing.T, a *agent.Agent, args ...string) (code int, stdout, 
 	return code, regexp.MustCompile(` +[0-9.]+m?s\b`).ReplaceAllString(stdout, ""), stderr
 }
 
-func TestEventWait(t *testing.T) {
+func TestEventWaitReportsHandlerOutputAndExitStatus(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := startAgent(t, "a", nil)

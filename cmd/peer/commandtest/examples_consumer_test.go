@@ -75,7 +75,7 @@ func (m *consumerDB) freeze(p *process) {
 	})
 }
 
-func TestExampleShardedConsumer(t *testing.T) {
+func TestExampleShardedConsumerProcessesEachMessageOnce(t *testing.T) {
 	e := newElectionCluster(t, "a", "b")
 	// Find the real interpreter: python3 may be a version manager's shim, which takes longer to
 	// start than a query takes to run.

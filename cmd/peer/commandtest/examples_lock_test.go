@@ -22,7 +22,7 @@ import (
 
 // The example client measures its deadline from the time of its request, and enforces it even if
 // the agent stops responding.
-func TestExampleHTTPLockDeadline(t *testing.T) {
+func TestExampleHTTPLockClientEnforcesItsDeadline(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	requireInterpreters(t)

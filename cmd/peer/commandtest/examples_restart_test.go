@@ -77,7 +77,7 @@ func TestRollingRestartStopsAtACrashingVersion(t *testing.T) {
 
 // The other host's instance is in the warning state, as it would be after a crash. The script then
 // restarts the local instance only if that instance is unhealthy too.
-func TestRollingRestartWaitsForAWarning(t *testing.T) {
+func TestRollingRestartWaitsWhileAnotherInstanceHasAWarning(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	requireTool(t, "curl")

@@ -225,7 +225,7 @@ func haproxyExample(t testing.TB, agentDNS, addr string, values ...string) (cfg 
 	}
 }
 
-func TestExampleHAProxy(t *testing.T) {
+func TestExampleHAProxyRoutesToRegisteredInstances(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	haproxy := requireTool(t, "haproxy")
@@ -278,7 +278,7 @@ func TestExampleHAProxyDropsTheLastInstance(t *testing.T) {
 
 // No request fails while HAProxy reloads, while the agent is down, or while the restarted agent has
 // yet to rejoin the cluster.
-func TestExampleHAProxyReloads(t *testing.T) {
+func TestExampleHAProxyReloadsWithoutFailingRequests(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	haproxy := requireTool(t, "haproxy")
@@ -361,7 +361,7 @@ func TestExampleHAProxyFindsManyInstances(t *testing.T) {
 	}
 }
 
-func TestExampleTraefik(t *testing.T) {
+func TestExampleTraefikRoutesToRegisteredInstances(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	traefik := requireTool(t, "traefik")
@@ -396,7 +396,7 @@ func TestExampleTraefik(t *testing.T) {
 	}
 }
 
-func TestExampleNginx(t *testing.T) {
+func TestExampleNginxRoutesToRegisteredInstances(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	nginx := requireTool(t, "nginx")
@@ -437,7 +437,7 @@ func TestExampleNginx(t *testing.T) {
 	w.code()
 }
 
-func TestNginxUpstreams(t *testing.T) {
+func TestReloadNginxScriptWritesTheUpstreamList(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	requireTool(t, "jq")
@@ -465,7 +465,7 @@ func TestNginxUpstreams(t *testing.T) {
 }
 
 // The ExecStart command in the example systemd unit works.
-func TestExampleUnit(t *testing.T) {
+func TestExampleSystemdUnitHasAWorkingExecStart(t *testing.T) {
 	t.Parallel()
 	unit, err := os.ReadFile("../examples/nginx/peer-watch-web.service")
 	if err != nil {
@@ -551,7 +551,7 @@ func startPrometheus(t *testing.T, cfg string) (addr string) {
 	return addr
 }
 
-func TestExamplePrometheus(t *testing.T) {
+func TestExamplePrometheusDiscoversItsTargets(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	requireTool(t, "prometheus")
@@ -589,7 +589,7 @@ func TestExamplePrometheusWithConsulDiscovery(t *testing.T) {
 }
 
 // Each alert fires in a test of its own, and none fires in a healthy cluster.
-func TestExampleAlerts(t *testing.T) {
+func TestExampleAlertsFireOnFaultsButNotInAHealthyCluster(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	cmd := exec.Command(requireTool(t, "promtool"), "test", "rules", "alerts_test.yml")
@@ -600,7 +600,7 @@ func TestExampleAlerts(t *testing.T) {
 }
 
 // Every dashboard query returns data from a real Prometheus that scrapes an agent.
-func TestExampleDashboard(t *testing.T) {
+func TestExampleDashboardQueriesAllReturnData(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	requireTool(t, "prometheus")

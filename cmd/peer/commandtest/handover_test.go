@@ -55,7 +55,7 @@ func (e *electionCluster) assertHandover(p *process, host string, leader term) t
 	return e.awaitRunningOn(0, host, leader)
 }
 
-func TestHandoverWithoutAgent(t *testing.T) {
+func TestHandoverMovesLeadershipWithoutAnAgent(t *testing.T) {
 	e := newElectionCluster(t)
 	e.assertRefused(e.handover("", "work"), "nobody leads work", term{})
 	a := e.plainCandidate("a").start()
@@ -88,7 +88,7 @@ func TestHandoverWithoutAgent(t *testing.T) {
 	}
 }
 
-func TestHandoverThroughTheAgent(t *testing.T) {
+func TestHandoverMovesLeadershipThroughTheAgent(t *testing.T) {
 	e := newElectionCluster(t, "a", "b", "c")
 	e.startCandidate("b", "--yield-on-drain")
 	leader := e.awaitRunningOn(0, "b", term{})
@@ -129,7 +129,7 @@ func TestHandoverRefusesUnsupportedHolders(t *testing.T) {
 	}
 }
 
-func TestHandoverWithdrawsItsRequest(t *testing.T) {
+func TestHandoverWithdrawsItsRequestOnTimeoutOrInterrupt(t *testing.T) {
 	e := newElectionCluster(t)
 	locks := lockClient(t, e.redis)
 	requested := func() bool { return inspect(t, locks, api.RequestsLock("work")).Holder != nil }

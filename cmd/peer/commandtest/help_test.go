@@ -53,7 +53,7 @@ var markup = regexp.MustCompile(`(?m)^\.[A-Z]+|\\f[BIRP]|\\&|\\\(bu 2|[-\\:\s\x6
 
 // Each command has a man page that contains every line of its help text. One page is also compared
 // with a golden file, to check the layout.
-func TestManPages(t *testing.T) {
+func TestManPagesContainEachCommandsHelpText(t *testing.T) {
 	dir := t.TempDir()
 	if code, _, said := runInProcess(t, nil, "man", dir); code != 0 {
 		t.Fatalf("exit status %d, want 0: %s", code, said)

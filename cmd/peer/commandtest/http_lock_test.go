@@ -132,7 +132,7 @@ func TestClientsInFourLanguagesShareOneQueue(t *testing.T) {
 }
 
 // A killed HTTP client loses its lock: when its connection closes, or when its lease expires.
-func TestKilledOverHTTP(t *testing.T) {
+func TestKilledHTTPClientLosesItsLock(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	requireInterpreters(t)
@@ -167,7 +167,7 @@ func TestKilledOverHTTP(t *testing.T) {
 }
 
 // An HTTP client learns that its lock was released by force, and stops its work.
-func TestTakenByForceOverHTTP(t *testing.T) {
+func TestHTTPClientStopsItsJobAfterAForcedRelease(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	requireInterpreters(t)

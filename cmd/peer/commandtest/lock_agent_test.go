@@ -66,7 +66,7 @@ const nobodyUID = 65534
 
 // A user who can read the Redis address but not the password falls back to locking through the
 // agent. `peer locks` shows that the agent was used.
-func TestLockWithoutThePassword(t *testing.T) {
+func TestLockFallsBackToTheAgentWithoutTheRedisPassword(t *testing.T) {
 	slow.Test(t)
 	if os.Geteuid() != 0 {
 		t.Skip("another user can be had by root only")
@@ -457,7 +457,7 @@ func TestNestedLockUsesTheSameRedis(t *testing.T) {
 	}
 }
 
-func TestBadNameDoesNotBlameTheAgent(t *testing.T) {
+func TestInvalidLockNameErrorDoesNotSuggestAnAgentUpgrade(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, nil, "--slots", "2", "import\r", "--", "true").viaAgent(startLockAgent(t, testredis.StartAny(t)))
 	if got := p.run(); got != exit.Usage || strings.Contains(p.errOut.String(), "upgrade") {

@@ -29,7 +29,7 @@ func TestLockExpectReportsAnOverdueJob(t *testing.T) {
 	})
 }
 
-func TestJobThatCannotBeWatchedRuns(t *testing.T) {
+func TestLockWarnsButRunsTheJobIfExpectFlagCannotApply(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)

@@ -17,7 +17,7 @@ import (
 
 // Each shell line runs with $RUN set to flock(1), and then to the peer commands that take a
 // COMMAND. The output must be the same, apart from the differences listed in the manual.
-func TestCommandRunsAsUnderFlock(t *testing.T) {
+func TestCommandBehavesTheSameUnderPeerAndFlock(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	flock, err := exec.LookPath("flock")

@@ -111,7 +111,7 @@ func TestSuspendedPeerKeepsItsLock(t *testing.T) {
 
 // The guard knows the Redis password, but the password does not appear in the command line or
 // environment of either the guard or COMMAND.
-func TestLockGuardKeepsSecrets(t *testing.T) {
+func TestRedisPasswordIsNotInChildArgumentsOrEnvironment(t *testing.T) {
 	t.Parallel()
 	const secret = "hush-hush"
 	r := testredis.Start(t, "--requirepass", secret)
@@ -156,7 +156,7 @@ func TestLockGuardKeepsSecrets(t *testing.T) {
 
 // The next waiter starts its guard in advance. That guard ends with the waiter, and is replaced if it
 // dies before the lock is granted.
-func TestWaiterStartsItsGuardInAdvance(t *testing.T) {
+func TestWaiterStartsGuardProcessBeforeItGetsTheLock(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -201,7 +201,7 @@ func TestWaiterStartsItsGuardInAdvance(t *testing.T) {
 
 // A guard that was suspended with SIGSTOP is resumed at the next renewal, and COMMAND exits
 // normally.
-func TestLockResumesASuspendedGuard(t *testing.T) {
+func TestLockRenewalResumesASuspendedGuardProcess(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	p := peerLock(t, testredis.Start(t), "--ttl", "4s", "--grace", "100ms", "demo", "--", "sh", "-c", "sleep 5; echo done").start()
@@ -268,7 +268,7 @@ func TestLockReportsAnUnkillableCommand(t *testing.T) {
 // peer is killed while Redis is stalled. The guard keeps trying to release the lock for as long as
 // the lock may still be held, but does not keep COMMAND's output open. TERM makes the guard give
 // up.
-func TestGuardRetriesReleaseWhileRedisStalls(t *testing.T) {
+func TestGuardProcessRetriesReleaseWhileRedisHangs(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t)
@@ -290,7 +290,7 @@ func TestGuardRetriesReleaseWhileRedisStalls(t *testing.T) {
 
 // COMMAND starts a job in a separate session, as su -c does. The job survives only if COMMAND exits
 // on its own.
-func TestStoppedJobEndsBeforeItsLock(t *testing.T) {
+func TestStoppedJobExitsBeforeTheLockIsReleased(t *testing.T) {
 	t.Parallel()
 	for name, tt := range map[string]struct {
 		then   string

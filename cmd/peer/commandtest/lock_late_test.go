@@ -13,7 +13,7 @@ import (
 
 // Every request takes longer than --at-least=1us, so the job always counts as late. It then runs
 // only if the history is enabled.
-func TestLateJobRunsOnlyWithHistoryEnabled(t *testing.T) {
+func TestJobDelayedBeyondAtLeastRunsOnlyWithHistoryEnabled(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for name, tt := range map[string]struct {

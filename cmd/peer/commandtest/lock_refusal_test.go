@@ -97,7 +97,7 @@ func TestLockRetriesWithinAShortWait(t *testing.T) {
 
 // The --at-least period is already stored in Redis while COMMAND runs, so it does not depend on the
 // release.
-func TestLockAtLeastIsStoredFirst(t *testing.T) {
+func TestAtLeastPeriodIsAlreadyInRedisWhileCommandRuns(t *testing.T) {
 	runDirectAndViaAgent(t, func(t *testing.T, r *testredis.Server, lock func(...string) *process) {
 		p := lock("--at-least", "10m", "demo", "--", "sh", "-c", "echo in; exec sleep 60").start()
 		testenv.Eventually(t, "COMMAND runs", func() bool { return p.out.Len() > 0 })

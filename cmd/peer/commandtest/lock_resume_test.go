@@ -194,7 +194,7 @@ func TestJobThatEndsWhileTheAgentIsDownIsRecorded(t *testing.T) {
 }
 
 // Locks acquired through an agent from the previous release stay held when that agent is upgraded.
-func TestHoldsOfTheLastReleaseAreResumed(t *testing.T) {
+func TestLocksStayHeldWhenTheAgentIsUpgraded(t *testing.T) {
 	slow.Test(t)
 	old := testcluster.LastRelease().Binary(t)
 	t.Parallel()
@@ -277,7 +277,7 @@ func TestCommandGetsFullGraceIfAgentStaysDown(t *testing.T) {
 
 // A lock is resumed after an agent restart, and then released by force. The holder finds out
 // immediately, not at its next renewal twenty minutes later.
-func TestResumedLockTakenByForce(t *testing.T) {
+func TestHolderNoticesForcedReleaseAfterAnAgentRestart(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	a := startRestartedAgent(t)
@@ -405,7 +405,7 @@ func TestShardsOutliveRestartsOfTheAgent(t *testing.T) {
 
 // The Python and Node examples keep their locks across agent restarts. Each is started once before
 // the agent is stopped, and once before it is killed.
-func TestExampleHTTPLockResumes(t *testing.T) {
+func TestExampleHTTPClientsKeepLocksAcrossAgentRestarts(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	requireInterpreters(t)

@@ -17,7 +17,7 @@ import (
 
 // Processes share the same slot limit and queue, whether they lock directly in Redis or through the
 // agent.
-func TestSlots(t *testing.T) {
+func TestDirectAndAgentLocksShareOneSlotLimitAndQueue(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -84,7 +84,7 @@ func TestSlots(t *testing.T) {
 	}
 }
 
-func TestSlotsUsage(t *testing.T) {
+func TestInvalidUseOfSlotsIsAUsageError(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]string{
 		"lock --slots 0 x":               "want 1 or more",

@@ -155,7 +155,7 @@ func stateOf(pid int) string {
 // isRunning reports whether the process exists and is not a zombie.
 func isRunning(pid int) bool { return !slices.Contains([]string{"", "Z", "X"}, stateOf(pid)) }
 
-func TestLockEndsAsCommandEnds(t *testing.T) {
+func TestLockExitsWithTheCommandsExitStatus(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	for _, c := range []struct {
@@ -186,7 +186,7 @@ func TestLockEndsAsCommandEnds(t *testing.T) {
 	}
 }
 
-func TestLockCommandSees(t *testing.T) {
+func TestLockPassesStdinArgumentsAndEnvironmentToCommand(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	var fences []uint64
@@ -253,7 +253,7 @@ func TestNestedLockOfTheSameNameWarns(t *testing.T) {
 }
 
 // The password file can be a pipe, for example from a password manager.
-func TestLockPasswordFromPipe(t *testing.T) {
+func TestLockReadsThePasswordFromAPipe(t *testing.T) {
 	t.Parallel()
 	r := testredis.Start(t, "--requirepass", "secret")
 	in, out, err := os.Pipe()
@@ -709,7 +709,7 @@ func TestLockSendsTERMBeforeTheLeaseExpires(t *testing.T) {
 	}
 }
 
-func TestLockTakenByForce(t *testing.T) {
+func TestLockStopsCommandAfterAForcedRelease(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	out := filepath.Join(t.TempDir(), "out")

@@ -34,7 +34,7 @@ func withoutVaryingValues(line string) string {
 
 // The commands in `peer help http` produce the responses shown on that page. The test substitutes
 // only the addresses and the lease.
-func TestHTTPPageShowsRealAnswers(t *testing.T) {
+func TestHTTPManualPageMatchesRealResponses(t *testing.T) {
 	t.Parallel()
 	requireTool(t, "curl")
 	requireTool(t, "jq")

@@ -73,7 +73,7 @@ func firstEventOrAll(r *http.Response) (b []byte, err error) {
 	return append(b, '\n'), err
 }
 
-func TestAnswersCannotControlTheTerminal(t *testing.T) {
+func TestTerminalEscapesInAgentResponsesAreNotPrinted(t *testing.T) {
 	t.Parallel()
 	env := []string{"PEER_HTTP_ADDR=" + startControlSequenceAgent(t)}
 	commands := []string{"event,deploy"}

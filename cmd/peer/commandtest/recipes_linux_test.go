@@ -299,7 +299,7 @@ func TestRecipeForCronRunsTheJobOnce(t *testing.T) {
 	}
 }
 
-func TestRecipeForWatchOutlastsRedis(t *testing.T) {
+func TestDocumentedWatchCommandSurvivesARedisOutage(t *testing.T) {
 	f := newFleet(t)
 	f.release("true", "a", "b")
 	f.redis.Shutdown()

@@ -23,7 +23,7 @@ import (
 
 // One process runs several jobs. Cancelling a job's context stops only that job, with TERM, and
 // releases its lock.
-func TestJobsEndWithTheirContexts(t *testing.T) {
+func TestCancellingAJobsContextStopsOnlyThatJob(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	client := lockClient(t, r)

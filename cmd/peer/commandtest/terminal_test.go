@@ -344,7 +344,7 @@ func openShell(t *testing.T, r *testredis.Server) *screen {
 	return s
 }
 
-func TestLockTerminalSuspendAndResume(t *testing.T) {
+func TestLockCanBeSuspendedAndResumedFromTheTerminal(t *testing.T) {
 	t.Parallel()
 	s := openShell(t, testredis.StartAny(t))
 	s.enter("peer lock demo -- sh -c 'echo rea\"\"dy; read x; echo \"got:$x\"; exit 6'\n")

@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 )
 
-func TestTop(t *testing.T) {
+func TestTopRedrawsOnKeyPressesAndResizes(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "alpha", nil)
 	cmd := exec.Command("peer", "top", "--addr", a.HTTPAddr())

@@ -43,7 +43,7 @@ func awaitSubscribers(t testing.TB, a *agent.Agent, n int) {
 }
 
 // COMMAND runs for each event, one at a time, and is retried if it fails.
-func TestWatchEvents(t *testing.T) {
+func TestWatchRunsCommandForEachEventAndRetriesFailures(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	socket := "unix://" + a.Socket()
@@ -227,7 +227,7 @@ func TestWatchExitsIfTheAgentRefusesEvents(t *testing.T) {
 	}
 }
 
-func TestWatchMembers(t *testing.T) {
+func TestWatchMembersRunsCommandOnJoinAndLeave(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	runs := filepath.Join(t.TempDir(), "runs")

@@ -109,7 +109,7 @@ func (in inputLog) await(want ...string) {
 	}
 }
 
-func TestWatchFollows(t *testing.T) {
+func TestWatchRunsCommandWhenInstancesChange(t *testing.T) {
 	t.Parallel()
 	a := startAgent(t, "a", nil)
 	in := newInputLog(t)
@@ -222,7 +222,7 @@ func TestWatchRetriesAFailedCommand(t *testing.T) {
 }
 
 // Watches that share a lock run COMMAND one at a time.
-func TestWatchOneHostAtATime(t *testing.T) {
+func TestWatchesThatShareALockRunOneAtATime(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
@@ -248,7 +248,7 @@ func TestWatchOneHostAtATime(t *testing.T) {
 }
 
 // Signals meant for COMMAND do not interrupt the wait for the lock.
-func TestWatchStaysQueuedOnSignalsForCommand(t *testing.T) {
+func TestSignalsMeantForCommandDoNotEndWatchsLockWait(t *testing.T) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	c := lockClient(t, r)
@@ -409,7 +409,7 @@ func TestWatchExitsOnASignal(t *testing.T) {
 	testenv.Eventually(t, "COMMAND is dead", func() bool { return !isRunning(pid) })
 }
 
-func TestWatchOnce(t *testing.T) {
+func TestWatchOnceExitsWithTheCommandsStatus(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)

@@ -57,7 +57,7 @@ func TestProbeFailsCrashingWorkersWhileRedisRestarts(t *testing.T) {
 	})
 }
 
-func TestProbePassesTheSurvivor(t *testing.T) {
+func TestProbePassesOnTheLastSurvivingCandidate(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.campaign(s.nodes[2], "db", "redis://"+s.Redis.Addr())
 		s.Sleep(15 * time.Second)

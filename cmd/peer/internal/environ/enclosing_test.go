@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/environ"
 )
 
-func TestEnclosingLocks(t *testing.T) {
+func TestEnclosingLocksArePassedToChildrenInTheEnvironment(t *testing.T) {
 	const maxEnclosing = 32
 	var env environ.List
 	for i := range maxEnclosing + 2 {

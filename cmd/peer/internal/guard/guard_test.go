@@ -191,7 +191,7 @@ func TestStdinReachesTheCommand(t *testing.T) {
 
 // A guard that stops its command shuts down the connection, even though the holder still has it
 // open.
-func TestConn(t *testing.T) {
+func TestGuardShutsDownTheConnectionWhenItStopsTheCommand(t *testing.T) {
 	t.Parallel()
 	const inherits = "readlink /proc/$$/fd/[1-9]?* | grep -q socket"
 	for script, want := range map[string]string{inherits: "open", "sleep 60": ""} {
@@ -439,7 +439,7 @@ func TestSignalToTheMainProcessOfAUnitIsForwarded(t *testing.T) {
 
 // If the unit receives TERM just before the command starts, the holder's TERM is still forwarded to
 // the command.
-func TestUnitTERMBeforeCommandStartIsForwarded(t *testing.T) {
+func TestSystemdTERMBeforeCommandStartsIsForwarded(t *testing.T) {
 	t.Parallel()
 	ahead := new(guard.Ahead)
 	cfg := guard.Config{

@@ -165,7 +165,7 @@ func TestKillReachesDaemons(t *testing.T) {
 }
 
 // Kill orders the guard to kill the command, but also kills the command directly.
-func TestKillNeedsNoGuard(t *testing.T) {
+func TestKillStopsTheCommandWithoutTheGuardsHelp(t *testing.T) {
 	cmd := exec.Command("sleep", "20")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if err := cmd.Start(); err != nil {

@@ -103,7 +103,7 @@ func TestStopDeliversExactlyOneTERM(t *testing.T) {
 	}
 }
 
-func TestKilledLeftoverIsReported(t *testing.T) {
+func TestResultReportsThatALeftoverProcessWasKilled(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	g, err := run(t, leftover, func(c *guard.Config) {

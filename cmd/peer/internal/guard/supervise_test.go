@@ -55,7 +55,7 @@ func TestCommandWithoutDeadlinesRunsToCompletion(t *testing.T) {
 }
 
 // The guard reaps orphans without mistaking their exit status for the command's.
-func TestOrphanExitIsNotMistakenForTheCommands(t *testing.T) {
+func TestOrphanExitIsNotMistakenForCommandExit(t *testing.T) {
 	t.Parallel()
 	g, _ := startWithoutTimeouts(t, `orphan=$(sh -c 'sleep 0.01; exit 9' & echo $!); while test -e /proc/$orphan; do sleep 0.01; done; exit 4`, false)
 	if r := result(t, g); r != (guard.Result{Code: 4}) {
@@ -166,7 +166,7 @@ func TestLeftoverIsKilledAtTheDeadline(t *testing.T) {
 	}
 }
 
-func TestExitedDoesNotWaitForLeftovers(t *testing.T) {
+func TestExitedFiresBeforeLeftoverProcessesExit(t *testing.T) {
 	t.Parallel()
 	g, dir := startWithoutTimeouts(t, leftover, false)
 	mustReturn(t, "the wait for Exited", func() { <-g.Exited() })

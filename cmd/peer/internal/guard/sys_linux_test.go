@@ -56,7 +56,7 @@ func TestZombieWithRunningThreadsCountsAsAlive(t *testing.T) {
 }
 
 // Start times are measured in clock ticks, so a command and its guard may have the same start time.
-func TestDescendantsSince(t *testing.T) {
+func TestDescendantsOmitsProcessesStartedBeforeTheGivenTime(t *testing.T) {
 	cmd := exec.Command("true")
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)

@@ -126,7 +126,7 @@ func withAgent(t *testing.T, scripts [][]string, f func(*testing.T, Locker, *scr
 	})
 }
 
-func TestAcquireThroughTheAgent(t *testing.T) {
+func TestAcquireThroughTheAgentHandlesQueuesRestartsAndHangs(t *testing.T) {
 	for name, tt := range map[string]struct {
 		scripts [][]string
 		granted bool
@@ -212,7 +212,7 @@ func TestReleaseWaitsWhileRedisIsReadOnly(t *testing.T) {
 }
 
 // A release waits while Redis restarts, but not for an agent that hangs.
-func TestReleaseWaitsOnlyForARestart(t *testing.T) {
+func TestReleaseWaitsForARedisRestartButNotForAHungAgent(t *testing.T) {
 	for downFor, want := range map[time.Duration]time.Duration{0: ReleaseTimeout, restart.RedisWindow: restart.RedisWindow} {
 		withAgent(t, [][]string{{lineAcquired}}, func(t *testing.T, locks Locker, agent *scriptedAgent) {
 			agent.redisDownFor = downFor

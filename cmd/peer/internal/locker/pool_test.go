@@ -30,7 +30,7 @@ func (l *slowLock) Release(context.Context) error {
 
 // Close waits until the candidate's entry is released. A leftover entry would block candidates with
 // a different shard count until it expired.
-func TestCloseWaitsForTheReleaseOfEntries(t *testing.T) {
+func TestPoolCloseWaitsUntilCandidateEntriesAreReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refuse := func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED }
 		client, err := lockclient.Start(lockclient.Config{URL: "redis://127.0.0.1:1", Dial: refuse})

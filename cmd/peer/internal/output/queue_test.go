@@ -19,7 +19,7 @@ func (w *gatedWriter) Write(p []byte) (int, error) {
 	return w.text.Write(p)
 }
 
-func TestQueue(t *testing.T) {
+func TestQueueDropsOldestLinesWhileTheWriterIsBlocked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &gatedWriter{open: make(chan struct{})}
 		q := NewQueue(w, "elect")

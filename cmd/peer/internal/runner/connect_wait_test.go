@@ -33,7 +33,7 @@ func (l scriptedLocker) Acquire(_ context.Context, _ locker.Request, o locker.Ob
 	return stageHold{}, nil
 }
 
-func TestConnectWait(t *testing.T) {
+func TestConnectWaitLimitsRetriesWhileRedisIsDown(t *testing.T) {
 	down := &lockclient.UnavailableError{Cause: lockclient.CauseRefused, Err: errors.New("no")}
 	held := &lockclient.HeldError{Name: "demo"}
 	// until makes the locker return first until d has elapsed, and second after that.
@@ -100,7 +100,7 @@ func (l scriptedLocker) Inspect(context.Context, string) (api.Lock, error) {
 
 // If Redis goes down between the release and the final report, peer waits up to --connect-wait to
 // write the report.
-func TestConnectWaitCoversTheFinalReport(t *testing.T) {
+func TestConnectWaitAlsoAppliesToRecordingTheJobsResult(t *testing.T) {
 	for name, tt := range map[string]struct {
 		outage, signalAfter, wait time.Duration
 		refused, written          bool

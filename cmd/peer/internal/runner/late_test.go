@@ -46,7 +46,7 @@ func (l *lateLocker) Release(locker.Hold) error {
 	return nil
 }
 
-func TestLateHostRepeatsNoJob(t *testing.T) {
+func TestDelayedHostSkipsAJobThatAnotherHostAlreadyRan(t *testing.T) {
 	const s = time.Second
 	for name, tt := range map[string]struct {
 		delay, otherRanAt, wait time.Duration // --at-least is 30 s

@@ -51,7 +51,7 @@ func TestCopyLines(t *testing.T) {
 
 // flush returns and loses no output, even if the writer blocks for longer than strayWait and a
 // stray process keeps the pipe open.
-func TestPrefixedOutputEndsAndLosesNothing(t *testing.T) {
+func TestFlushOfPrefixedOutputReturnsAndLosesNoLines(t *testing.T) {
 	t.Parallel()
 	got := &writeRecorder{blocked: make(chan struct{})}
 	out := (&prefixer{stdout: got, stderr: &writeRecorder{}}).newOutput("n")

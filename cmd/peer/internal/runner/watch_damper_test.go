@@ -28,7 +28,7 @@ func groupOf(letters string, self int) (g api.ServiceGroup) {
 
 // In a script, "(" and ")" enclose a run, a duration passes time, "pwp" is a snapshot from the
 // agent, and "=pwp" is the input that COMMAND should now get. The first instance is the local one.
-func TestDamperHidesOnlyShortWarningsOfALoop(t *testing.T) {
+func TestWatchHidesOnlyBriefHealthWarningsFromARestartLoop(t *testing.T) {
 	t.Parallel()
 	const restarted = "ppp ( wpp =ppp ppp ) "
 	for name, script := range map[string]string{

@@ -30,7 +30,7 @@ func TestLargeInputDoesNotBlock(t *testing.T) {
 }
 
 // A change of a measurement, such as the load, does not run COMMAND again.
-func TestWatchIgnoresMeasurements(t *testing.T) {
+func TestWatchDoesNotRerunCommandWhenOnlyMetricsChange(t *testing.T) {
 	t.Parallel()
 	one := 0.1
 	other := 0.2
@@ -57,7 +57,7 @@ func TestWatchIgnoresMeasurements(t *testing.T) {
 	}
 }
 
-func TestWatchReportsGaps(t *testing.T) {
+func TestWatchReportsMissedEvents(t *testing.T) {
 	const behind = "this watch fell too far behind the agent"
 	reset := func(instance string, seq uint64, missed ...api.EventType) api.Event {
 		return api.Event{Type: api.EventReset, Instance: instance, Seq: seq, Missed: missed}

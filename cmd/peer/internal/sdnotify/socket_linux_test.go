@@ -47,7 +47,7 @@ func await(t *testing.T, systemd *relaySocket, text string, f func(fds []int)) {
 	}
 }
 
-func TestFullSocketDelaysOnlyTheMessages(t *testing.T) {
+func TestFullSystemdSocketDoesNotBlockTheCaller(t *testing.T) {
 	u, _, systemd := startUnit(t)
 	for send(systemd.addr, "X=1", nil) == nil {
 	}

@@ -59,7 +59,7 @@ func TestFirstLeaderIsReadyWhenCommandSaysSo(t *testing.T) {
 	s.expect(time.Hour, pings(1))
 }
 
-func TestReadyAtStart(t *testing.T) {
+func TestReadyAtStartSendsReadyWithoutWaitingForCommand(t *testing.T) {
 	s := newStateDriver(t, Config{ReadyAtStart: true})
 	s.run("mail")
 	s.expect(0, "READY=1|STATUS=leads mail, fence 7|WATCHDOG=1")
@@ -74,7 +74,7 @@ func TestSlowElectionLeavesReadinessToCommand(t *testing.T) {
 	s.expect(0, "READY=1")
 }
 
-func TestStandbyWithoutReasonBecomesReady(t *testing.T) {
+func TestStandbyWithNoKnownLeaderBecomesReadyAfterADelay(t *testing.T) {
 	for _, tt := range []struct {
 		cfg     Config
 		status  string
@@ -90,7 +90,7 @@ func TestStandbyWithoutReasonBecomesReady(t *testing.T) {
 	}
 }
 
-func TestFormerStandbyHasTimeToStart(t *testing.T) {
+func TestWatchdogIsFedWhileANewLeadersCommandStarts(t *testing.T) {
 	s := newStateDriver(t, Config{})
 	s.setWaiting("b", "")
 	s.expect(2*time.Second, "READY=1|STATUS=standby for mail: b leads|"+pings(3))
@@ -117,7 +117,7 @@ func TestLeaderThatYieldsLeavesTheUnitRunning(t *testing.T) {
 	s.expect(1, "READY=1|WATCHDOG=1")
 }
 
-func TestShards(t *testing.T) {
+func TestStatusListsRunningShardsAndIgnoresWorkerStatus(t *testing.T) {
 	s := newStateDriver(t, Config{Shards: 12})
 	ten := s.run("mail/10")
 	two := s.run("mail/2")
