@@ -76,7 +76,7 @@ func TestLeaderClaimWithoutTheLockGetsNoTraffic(t *testing.T) {
 	}
 }
 
-func TestClaimIsForgottenWithItsLock(t *testing.T) {
+func TestLeaderClaimIsDroppedWhenTheLockIsReleased(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		c := newClaimFixture(w)
 		lock := c.lock(c.a)
@@ -93,7 +93,7 @@ func TestClaimIsForgottenWithItsLock(t *testing.T) {
 
 // A claim is accepted while the lock is free, because the candidate may use a different Redis than
 // its agent. Once the lock has a holder, that holder wins even with a lower fencing token.
-func TestHolderReplacesAClaimFromAnotherRedis(t *testing.T) {
+func TestLockHolderOverridesALeaderClaimFromAnotherRedis(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		c := newClaimFixture(w)
 		c.claim(c.b, uint64(time.Now().Add(time.Hour).UnixMicro()))

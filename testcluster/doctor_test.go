@@ -50,7 +50,7 @@ func TestDoctorSuggestsOpeningTheLocalPort(t *testing.T) {
 
 // Doctor reports exactly the injected fault in the network or on another host. Findings are written
 // as "CODE ABOUT".
-func TestDoctorNamesFaults(t *testing.T) {
+func TestDoctorReportsExactlyTheInjectedFault(t *testing.T) {
 	link := func(change func(*memnet.Link)) memnet.Link {
 		l := memnet.Wire
 		change(&l)
@@ -144,7 +144,7 @@ func TestDoctorNamesFaults(t *testing.T) {
 }
 
 // Doctor reports members that use a different Redis server or key prefix for their locks.
-func TestDoctorNamesAnotherRedis(t *testing.T) {
+func TestDoctorReportsMembersThatUseADifferentRedis(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		other := testredis.StartSimulated(w.TB, w.Net().Host("10.1.0.2"))
 		var p []*testcluster.Node

@@ -63,7 +63,7 @@ func TestHealthyGoLocksReuseConnectionsAndAreNotRenewed(t *testing.T) {
 	})
 }
 
-func TestCallerThatHangsUpIsNoServerError(t *testing.T) {
+func TestClientDisconnectIsNotCountedAsAServerError(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		redis := w.StartRedis()
 		n := w.Start(testcluster.Spec{Name: "a", Redis: true})
@@ -91,7 +91,7 @@ func TestCallerThatHangsUpIsNoServerError(t *testing.T) {
 	})
 }
 
-func TestDoBlamesRedisForAStalledRelease(t *testing.T) {
+func TestDoReturnsARedisErrorIfRedisHangsDuringRelease(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		redis := w.StartRedis()
 		c := w.Start(testcluster.Spec{Name: "a", Redis: true}).Client()

@@ -163,7 +163,7 @@ func contend(w *World, nodes []*Node) []uint64 {
 
 // An agent that is stopped for three seconds is not declared failed, and reports the stall when it
 // resumes.
-func TestPausedAgentReportsItsStall(t *testing.T) {
+func TestPausedAgentReportsThePauseAndIsNotDeclaredFailed(t *testing.T) {
 	t.Parallel()
 	testcluster.Processes(t, func(w *World) {
 		nodes := w.StartMany(4)

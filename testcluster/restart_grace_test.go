@@ -130,7 +130,7 @@ func TestDrainJustBeforeAgentStopTakesEffect(t *testing.T) {
 
 // All agents restart together, so none of them remembers db. A pick waits for the service to
 // appear.
-func TestPickWaitsAfterOwnRestart(t *testing.T) {
+func TestPickWaitsForTheServiceAfterTheLocalAgentRestarts(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := startGraceCluster(w)
 		for _, n := range nodes {

@@ -436,5 +436,5 @@ func TestStaggeredFullRestartConverges(t *testing.T) {
 	}, withNamespacesIfLong(virtual))
 }
 
-// TestExample runs the scenario of ExampleVirtual, which go test only compiles.
-func TestExample(t *testing.T) { testcluster.Virtual(t, killed) }
+// TestExampleVirtualScenarioPasses runs the scenario of ExampleVirtual, which go test only compiles.
+func TestExampleVirtualScenarioPasses(t *testing.T) { testcluster.Virtual(t, killed) }

@@ -88,7 +88,7 @@ func TestOptionalAnnouncementStartsWithoutAnAgent(t *testing.T) {
 	})
 }
 
-func TestOptionalAnnouncementWithARunningAgent(t *testing.T) {
+func TestOptionalAnnouncementRegistersIfTheAgentIsRunning(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		var full atomic.Bool
 		h.intercept(func(w http.ResponseWriter, _ *http.Request) bool {

@@ -30,7 +30,7 @@ func TestCancellationLeavesNoLock(t *testing.T) {
 	})
 }
 
-func TestLossSwallowsNoCancellation(t *testing.T) {
+func TestLockLossDoesNotSuppressTaskCancellation(t *testing.T) {
 	inEach(t, asyncio, func(h *host) {
 		p := h.drive("cancel-during-loss")
 		p.acquired()

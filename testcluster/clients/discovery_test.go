@@ -23,11 +23,11 @@ func (p *process) expectServices() {
 	p.exits()
 }
 
-func TestServices(t *testing.T) {
+func TestClientsRegisterAndDiscoverServices(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) { h.drive("services").expectServices() })
 }
 
-func TestSelection(t *testing.T) {
+func TestClientsPickOnlyEligibleInstancesByPolicy(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		for _, instance := range []api.Registration{
 			{ID: "one", Port: 81},
@@ -69,7 +69,7 @@ func TestBadTokenFileIsExplained(t *testing.T) {
 	})
 }
 
-func TestFollowAcrossARestart(t *testing.T) {
+func TestWatchesContinueAcrossAnAgentRestart(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		members := h.drive("watch-members")
 		web := h.drive("watch", "web")
@@ -89,7 +89,7 @@ func TestFollowAcrossARestart(t *testing.T) {
 	})
 }
 
-func TestTCPWithTokenAndTLS(t *testing.T) {
+func TestClientsConnectOverTCPWithTokenAndTLS(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		addr := "127.0.0.1:" + testenv.FreePort()
 		token := "PEER_HTTP_TOKEN_FILE=" + h.write("token", "0123456789abcdef0123456789abcdef\r\n")
@@ -122,7 +122,7 @@ func TestTCPWithTokenAndTLS(t *testing.T) {
 
 // The client does not have the agent's HTTP token, so it can succeed only by finding the agent's
 // Unix socket.
-func TestFindsTheAgent(t *testing.T) {
+func TestClientsFindTheAgentsUnixSocket(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		h.wrapper = []string{"unshare", "--net", "--pid", "--mount-proc", "--fork", "--kill-child"}
 		if err := exec.Command(h.wrapper[0], append(h.wrapper[1:], "ip", "link")...).Run(); err != nil {
@@ -138,7 +138,7 @@ func TestFindsTheAgent(t *testing.T) {
 	})
 }
 
-func TestBadAnswers(t *testing.T) {
+func TestClientsRejectMalformedResponses(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		for _, answer := range []func(io.Writer){
 			func(w io.Writer) { fmt.Fprint(w, "Content-Length: 200\r\n\r\n", `{"type":"acquired","fence":1`) },

@@ -44,7 +44,7 @@ func (h *host) programsOf(page, tag string) (programs []string) {
 	return programs
 }
 
-func TestPythonPage(t *testing.T) {
+func TestPythonManualPageProgramsRun(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) {
 		web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "hello") }))
 		defer web.Close()
@@ -78,7 +78,7 @@ func TestPythonPage(t *testing.T) {
 	})
 }
 
-func TestDocs(t *testing.T) {
+func TestDocumentedClientProgramsRun(t *testing.T) {
 	inEach(t, []string{"python", "node"}, func(h *host) {
 		source := filepath.Join(testenv.ModuleRoot(), "agent/api", h.language)
 		h.env = append(h.env, "PYTHONPATH="+source, "PYTHONDONTWRITEBYTECODE=1")
@@ -90,7 +90,7 @@ func TestDocs(t *testing.T) {
 
 // Every installation method yields a package that includes type information and can run the
 // documented programs. The test uses no package index, so pip builds with the system's setuptools.
-func TestInstall(t *testing.T) {
+func TestEveryInstallMethodYieldsAWorkingTypedPackage(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	const pip = `/usr/bin/python3 -m pip install -q --no-index --no-build-isolation --target . `

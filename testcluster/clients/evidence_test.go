@@ -62,7 +62,7 @@ func (h *host) failOnce(dirName string, ages fileAges, kind api.Kind) {
 }
 
 // Python's sync and async clients share the retry rules, so only the sync client is tested.
-func TestFirstCallRetriesOnlyWithEvidence(t *testing.T) {
+func TestFirstCallRetriesOnlyIfTheAgentAppearsToBeStarting(t *testing.T) {
 	const alive, socket, dir = "peer.sock.alive", "peer.sock", "."
 	cases := []struct {
 		name    string
@@ -107,7 +107,7 @@ func TestFirstCallRetriesOnlyWithEvidence(t *testing.T) {
 
 // The test makes the TLS handshake fail, because a server cannot count any other kind of failed
 // connection attempt.
-func TestOnlyAnExplicitWaitRetriesWithoutEvidence(t *testing.T) {
+func TestUnreachableAgentIsRetriedOnlyWithAnExplicitWait(t *testing.T) {
 	inEach(t, []string{"python", "node"}, func(h *host) {
 		var attempts atomic.Int32
 		server := httptest.NewUnstartedServer(nil)

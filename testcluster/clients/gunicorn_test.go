@@ -27,7 +27,7 @@ const (
 	stopsLeading  = "stopped leading"
 )
 
-func TestGunicornRecipeWithMaxRequests(t *testing.T) {
+func TestGunicornRecipeSurvivesWorkerRecycling(t *testing.T) {
 	slow.Full(t)
 	inEach(t, []string{"python"}, func(h *host) {
 		p, url := h.startGunicornRecipe("--max-requests=3")

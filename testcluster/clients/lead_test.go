@@ -14,7 +14,7 @@ func (h *host) forceRelease(name string) {
 	must(h.client.ForceRelease(h.Context(), name))
 }
 
-func TestLeaderCampaignsAgain(t *testing.T) {
+func TestLeaderCampaignsAgainAfterAFailureOrLockLoss(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		p := h.drive("lead", "db")
 		p.acquired()
@@ -42,7 +42,7 @@ func TestLeaderOutlastsOutages(t *testing.T) {
 	})
 }
 
-func TestLeadExcludesElect(t *testing.T) {
+func TestClientLeadAndPeerElectAreMutuallyExclusive(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		leader := h.drive("lead", "db")
 		leader.acquired()

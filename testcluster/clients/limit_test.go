@@ -49,7 +49,7 @@ func (h *host) replaceHungHolder(slots string) {
 	must(h.client.Renew(h.Context(), next)) // the late release has not affected the next holder
 }
 
-func TestHungHolderIsReplacedAfterItsLimit(t *testing.T) {
+func TestHungHolderIsReplacedAfterItsTimeLimit(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) { h.replaceHungHolder(exclusive) })
 }
 
@@ -78,7 +78,7 @@ func TestHungLeaderCampaignsAgainOnlyAfterItReturns(t *testing.T) {
 	})
 }
 
-func TestForgottenLockEndsAfterItsLimit(t *testing.T) {
+func TestUnreleasedLockExpiresAfterItsTimeLimit(t *testing.T) {
 	slow.Full(t)
 	inEach(t, packages, func(h *host) {
 		p := h.drive("limited", "forget", "hang", briefly, "200", exclusive)
@@ -88,7 +88,7 @@ func TestForgottenLockEndsAfterItsLimit(t *testing.T) {
 }
 
 // With a TTL of ten minutes, neither a renewal nor an expiry can happen during the test.
-func TestCodeThatStopsAtItsLimitReleasesAtOnce(t *testing.T) {
+func TestJobThatStopsAtItsTimeLimitReleasesTheLockAtOnce(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		p := h.drive("limited", "lock", "obey", "600000", "200", exclusive)
 		h.takeOver(p.acquired())
@@ -96,7 +96,7 @@ func TestCodeThatStopsAtItsLimitReleasesAtOnce(t *testing.T) {
 	})
 }
 
-func TestJobThatExtendsOutlastsItsLimit(t *testing.T) {
+func TestJobKeepsTheLockByExtendingItsTimeLimit(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		p := h.drive("limited", "lock", "extend", forMinute, briefly, exclusive)
 		p.acquired()
@@ -106,7 +106,7 @@ func TestJobThatExtendsOutlastsItsLimit(t *testing.T) {
 	})
 }
 
-func TestLimitPassesDuringAnAgentRestart(t *testing.T) {
+func TestLockIsLostIfItsTimeLimitExpiresDuringAnAgentRestart(t *testing.T) {
 	slow.Full(t)
 	inEach(t, allLanguages, func(h *host) {
 		p := h.drive("limited", "lock", "hang", "8000", "1500", exclusive)
@@ -121,7 +121,7 @@ func TestLimitPassesDuringAnAgentRestart(t *testing.T) {
 }
 
 // The limit passes while the first renewal is waiting. That renewal would be due after five seconds.
-func TestLimitCancelsTheWaitingRenewal(t *testing.T) {
+func TestExpiredTimeLimitCancelsThePendingRenewal(t *testing.T) {
 	slow.Full(t)
 	inEach(t, allLanguages, func(h *host) {
 		p := h.drive("limited", "lock", "hang", "15000", "500", exclusive)
@@ -137,7 +137,7 @@ func TestLimitCancelsTheWaitingRenewal(t *testing.T) {
 	})
 }
 
-func TestLimitOfZeroIsRefused(t *testing.T) {
+func TestTimeLimitOfZeroIsRejected(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		h.drive("limited", "lead", "hang", briefly, "0", exclusive).expect("invalid: (at_most|atMost) must be a positive number .*")
 	})

@@ -17,7 +17,7 @@ import (
 const lockLost = "error LockLost lock-lost"
 
 // The test uses a fence above JavaScript's safe integer range, and a lock name that needs escaping.
-func TestQueue(t *testing.T) {
+func TestWaitersLeaveTheQueueOnTimeoutInterruptOrGrant(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		const name, lastFence = "../a b/ü?", 1 << 53
 		first := h.drive("lock", name, forMinute, noLimit, exclusive)
@@ -48,7 +48,7 @@ func TestQueue(t *testing.T) {
 	})
 }
 
-func TestSemaphore(t *testing.T) {
+func TestSemaphoreQueuesHoldersBeyondItsSlots(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		first := h.drive("lock", "demo", forMinute, "0", "2")
 		h.drive("lock", "demo", forMinute, "0", "2").acquired()
@@ -60,7 +60,7 @@ func TestSemaphore(t *testing.T) {
 	})
 }
 
-func TestSharedLock(t *testing.T) {
+func TestSharedLockAdmitsReadersAndExcludesAWriter(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		h.drive("lock", "demo", forMinute, "0", shared).acquired()
 		h.drive("lock", "demo", forMinute, "0", shared).acquired()
@@ -70,7 +70,7 @@ func TestSharedLock(t *testing.T) {
 
 // The agent restarts while the job runs. The job must still run only once per period, even though
 // the new agent never saw the request that set the period.
-func TestOncePerPeriod(t *testing.T) {
+func TestJobRunsOncePerPeriodAcrossAnAgentRestart(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		first := h.drive("once", "job", "600000")
 		first.expect("running job")
@@ -84,7 +84,7 @@ func TestOncePerPeriod(t *testing.T) {
 
 // A grant that takes longer than the period must not run the job, because another host may already
 // have run it for that period.
-func TestLateGrantRunsNoJob(t *testing.T) {
+func TestJobIsSkippedIfAcquiringTakesLongerThanItsPeriod(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		h.intercept(func(http.ResponseWriter, *http.Request) bool {
 			time.Sleep(600 * time.Millisecond)
@@ -94,7 +94,7 @@ func TestLateGrantRunsNoJob(t *testing.T) {
 	})
 }
 
-func TestGrantExpiresBeforeItIsRead(t *testing.T) {
+func TestWaiterRequeuesIfItsGrantExpiresUnread(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		first := must(h.client.Acquire(h.Context(), "demo", api.LockOptions{TTL: time.Minute}))
 		p := h.drive("lock", "demo", briefly, noLimit, exclusive)
@@ -121,7 +121,7 @@ func TestBatchOfLocksIsFullyReleased(t *testing.T) {
 	})
 }
 
-func TestForcedRelease(t *testing.T) {
+func TestHolderReportsLossAfterAForcedRelease(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		p := h.drive("lock", "demo", "600000", noLimit, exclusive) // no renewal is due during the test
 		p.acquired()
@@ -130,7 +130,7 @@ func TestForcedRelease(t *testing.T) {
 	})
 }
 
-func TestHungAgent(t *testing.T) {
+func TestHolderReportsLossBeforeExpiryIfTheAgentHangs(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		p := h.drive("lock", "demo", "10000", noLimit, exclusive)
 		p.acquired()
@@ -143,7 +143,7 @@ func TestHungAgent(t *testing.T) {
 	})
 }
 
-func TestRedisAway(t *testing.T) {
+func TestRedisOutageFailsNewLocksAndExpiresOnlyShortLeases(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		long := h.drive("lock", "long", forMinute, noLimit, exclusive)
 		long.acquired()
@@ -158,7 +158,7 @@ func TestRedisAway(t *testing.T) {
 	})
 }
 
-func TestAgentRestarts(t *testing.T) {
+func TestHolderAndWaiterSurviveAgentRestarts(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
 		const ttl = 9 * time.Second
 		p := h.drive("lock", "demo", fmt.Sprint(ttl.Milliseconds()), noLimit, exclusive)
@@ -177,7 +177,7 @@ func TestAgentRestarts(t *testing.T) {
 	})
 }
 
-func TestAbandonedLockStaysUntilTheExit(t *testing.T) {
+func TestUnreferencedLockStaysHeldUntilTheProcessExits(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		p := h.drive("abandon")
 		fence := p.acquired()
@@ -190,7 +190,7 @@ func TestAbandonedLockStaysUntilTheExit(t *testing.T) {
 	})
 }
 
-func TestPausedHolder(t *testing.T) {
+func TestPausedHolderReportsLossWhenItResumes(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		p := h.drive("block")
 		p.acquired()
@@ -201,7 +201,7 @@ func TestPausedHolder(t *testing.T) {
 	})
 }
 
-func TestForkedChild(t *testing.T) {
+func TestForkedChildNeitherHoldsNorReleasesTheParentsLock(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) {
 		parent := h.drive("fork")
 		fence := parent.acquired()

@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-func TestMultiprocessing(t *testing.T) {
+func TestPythonClientWorksInAMultiprocessingPool(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	for _, method := range []string{"fork", "spawn"} {

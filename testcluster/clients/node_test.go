@@ -68,7 +68,7 @@ func TestNodePackage(t *testing.T) {
 	inNodeProject(t, func(h *host) { h.runTool("node", "package.mjs") })
 }
 
-func TestNodeSignals(t *testing.T) {
+func TestNodeClientHandlesSignals(t *testing.T) {
 	inNodeProject(t, func(h *host) { h.runTool("node", "signals.mjs") })
 }
 
@@ -76,7 +76,7 @@ func TestNodeBatchKeepsItsLocks(t *testing.T) {
 	inNodeProject(t, func(h *host) { h.runTool("node", "busy.mjs", testenv.Binary(h)) })
 }
 
-func TestNodePage(t *testing.T) {
+func TestNodeManualPageProgramsRun(t *testing.T) {
 	inNodeProject(t, func(h *host) {
 		unused := nodePagePrograms()
 		run := func(name string) *process {
@@ -129,7 +129,7 @@ func (h *host) startDev() {
 	h.start(h.env, "sh", "-c", `until "$0" health --ready; do sleep 0.1; done`, testenv.Binary(h)).exits()
 }
 
-func TestNodeUnderJest(t *testing.T) {
+func TestNodeClientWorksUnderJest(t *testing.T) {
 	slow.Full(t)
 	inNodeProject(t, func(h *host) {
 		h.env = []string{"PEER_HTTP_ADDR=127.0.0.1:" + testenv.FreePort()}
@@ -139,7 +139,7 @@ func TestNodeUnderJest(t *testing.T) {
 	})
 }
 
-func TestNodeUnderHTTPMocks(t *testing.T) {
+func TestNodeClientWorksWithHTTPMocks(t *testing.T) {
 	slow.Full(t)
 	inNodeProject(t, func(h *host) {
 		h.env = []string{"PEER_HTTP_ADDR=127.0.0.1:" + testenv.FreePort(), "NODE_PATH=" + os.Getenv("NODE_PATH")}
@@ -153,7 +153,7 @@ func TestNodeUnderHTTPMocks(t *testing.T) {
 	})
 }
 
-func TestNodeUnderTypeScript(t *testing.T) {
+func TestNodeClientWorksWithTypeScript(t *testing.T) {
 	slow.Full(t)
 	inNodeProject(t, func(h *host) {
 		h.write("typed.mts", string(must(os.ReadFile(h.path("typed.ts")))))
@@ -185,7 +185,7 @@ func (h *host) runIsolated(script, arg string) {
 	h.runTool("unshare", append(namespaces, "sh", "-ec", "ip link set lo up; "+script, arg)...)
 }
 
-func TestNodeUnderNextJS(t *testing.T) {
+func TestNodeClientWorksUnderNextJS(t *testing.T) {
 	slow.Full(t)
 	inNodeProject(t, func(h *host) {
 		h.env = append(h.env, "NEXT_TELEMETRY_DISABLED=1", "HOME="+h.dir, "NODE_USE_ENV_PROXY=0")
@@ -199,7 +199,7 @@ func TestNodeUnderNextJS(t *testing.T) {
 	})
 }
 
-func TestNodeUnderPM2(t *testing.T) {
+func TestNodeClientWorksUnderPM2(t *testing.T) {
 	slow.Full(t)
 	inNodeProject(t, func(h *host) {
 		h.write("touch", "") // without this file, pm2 checks for updates at its first start

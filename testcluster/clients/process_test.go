@@ -24,7 +24,7 @@ func TestForkWithoutHooksKeepsTheParentsLock(t *testing.T) {
 
 // Calls must not import modules lazily. If a process forks while another thread is importing a
 // module, the child hangs as soon as it needs that module.
-func TestCallsImportNothing(t *testing.T) {
+func TestPythonCallsDoNotImportModulesLazily(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) {
 		h.drive("late-imports").expect(`imported \[\]`)
 		h.intercept(func(http.ResponseWriter, *http.Request) bool { return false }) // over TCP
@@ -32,7 +32,7 @@ func TestCallsImportNothing(t *testing.T) {
 	})
 }
 
-func TestPickledAgent(t *testing.T) {
+func TestPythonAgentObjectCanBePickled(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) { h.drive("pickled").expect("shared 0 of 1") })
 }
 

@@ -45,7 +45,7 @@ func TestLockIsReleasedIfItsRenewalCannotStart(t *testing.T) {
 	})
 }
 
-func TestGeventWithNativeThreads(t *testing.T) {
+func TestPythonLocksWorkWithGeventAndNativeThreads(t *testing.T) {
 	slow.Full(t)
 	const systemPython = "/usr/bin/python3"
 	if err := exec.Command(systemPython, "-c", "import gevent").Run(); err != nil {
@@ -58,6 +58,6 @@ func TestGeventWithNativeThreads(t *testing.T) {
 	})
 }
 
-func TestPythonLostEvent(t *testing.T) {
+func TestPythonLostEventSignalsLockLoss(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) { h.startPythonServer("python3", "testdata/lost_event.py").exits() })
 }

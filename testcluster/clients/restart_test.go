@@ -64,7 +64,7 @@ func (h *host) newCaller() *process {
 // The only instance is announced on this host, so the restarted agent starts with no instances. The
 // second restart begins after the first restart's allowance has run out, and must get a fresh
 // allowance, even for a client that has been idle since it failed during the first one.
-func TestCallsRideOutARestart(t *testing.T) {
+func TestCallsSucceedAcrossAnAgentRestart(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		h.announce()
 		picker := h.drive("calls")
@@ -149,7 +149,7 @@ func TestOnlySafeCallsAreRepeated(t *testing.T) {
 }
 
 // A restarted agent knows only some instances at first. A watch must not report the others as gone.
-func TestWatchSettlesAfterARestart(t *testing.T) {
+func TestWatchReportsNoFalseRemovalsAfterAnAgentRestart(t *testing.T) {
 	inEach(t, packages, func(h *host) {
 		lists := [][]uint16{{81, 82}, nil, {81}, {81, 82, 83}}
 		var requests atomic.Int32

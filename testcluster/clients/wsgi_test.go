@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-func TestWSGIServers(t *testing.T) {
+func TestPythonClientWorksUnderWSGIServers(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	const (
@@ -63,7 +63,7 @@ func TestWSGIServers(t *testing.T) {
 	}
 }
 
-func TestWarningBeforeUWSGIForks(t *testing.T) {
+func TestClientWarnsIfUsedBeforeUWSGIForksWithoutHooks(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	const warning = " was called before uWSGI forked.*--py-call-uwsgi-fork-hooks.*"

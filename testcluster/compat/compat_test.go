@@ -32,7 +32,7 @@ var parts = map[string]func(t *testing.T, p peer, release string) facts{
 	"stored": describeStored,
 }
 
-func TestReleases(t *testing.T) {
+func TestCurrentTreeIsCompatibleWithEveryRelease(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	today := peer(testenv.Binary(t))

@@ -18,7 +18,7 @@ import (
 const repoRoot = "../.."
 
 // Each package is loaded from its own directory, so it does not matter which module it belongs to.
-func TestGoAPI(t *testing.T) {
+func TestGoAPIStaysCompatibleWithReleases(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	apidiff := buildAPIDiff(t)

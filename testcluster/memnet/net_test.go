@@ -134,7 +134,7 @@ func TestConnConformance(t *testing.T) {
 	}
 }
 
-func TestDatagramLatency(t *testing.T) {
+func TestDatagramArrivesAfterTheLinkLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := twoHosts(memnet.Link{Latency: 3 * ms})
 		from := packets(t, a, 7)
@@ -205,7 +205,7 @@ func TestDatagramQueueIsBounded(t *testing.T) {
 	})
 }
 
-func TestAddresses(t *testing.T) {
+func TestListenRejectsUsedAndForeignAddresses(t *testing.T) {
 	_, a, b := twoHosts(memnet.Link{})
 	l := listen(t, a)
 	if addrOf(l).Port() == 0 {
@@ -264,7 +264,7 @@ func TestLoopbackBelongsToTheHost(t *testing.T) {
 	})
 }
 
-func TestStream(t *testing.T) {
+func TestStreamDeliversInOrderAndSupportsHalfClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := twoHosts(memnet.Link{Latency: 2 * ms, Jitter: ms})
 		client, server := connect(t, a, b)
@@ -437,7 +437,7 @@ func TestPowerOffSilencesStreamsUntilReboot(t *testing.T) {
 	})
 }
 
-func TestStreamAcrossACutRetriesThenTimesOut(t *testing.T) {
+func TestStreamAcrossAPartitionRetriesThenTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a, b := twoHosts(memnet.Link{Latency: 3 * ms})
 		c, s := connect(t, a, b)
@@ -485,7 +485,7 @@ func TestStreamLossDelaysDelivery(t *testing.T) {
 	})
 }
 
-func TestRefuseCutsStreams(t *testing.T) {
+func TestRefusingLinkResetsOpenStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a, b := twoHosts(memnet.Link{})
 		c, s := connect(t, a, b)
@@ -654,7 +654,7 @@ func TestBacklogIsBounded(t *testing.T) {
 	})
 }
 
-func TestHTTP(t *testing.T) {
+func TestHTTPWorksOverTheSimulatedNetwork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := twoHosts(memnet.Link{Latency: ms})
 		l := listen(t, b)

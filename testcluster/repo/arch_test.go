@@ -364,7 +364,7 @@ var timeValues = []string{"Duration", "Nanosecond", "Microsecond", "Millisecond"
 
 // The core starts no goroutine, uses no channel and reads no clock: its caller passes in the events
 // and their times.
-func TestCoreIsPure(t *testing.T) {
+func TestCorePackageUsesNoGoroutinesChannelsOrClocks(t *testing.T) {
 	files, err := filepath.Glob("cluster/internal/core/*.go")
 	if err != nil || len(files) < 5 {
 		t.Fatalf("found %d files in the core package (error %v), want at least 5", len(files), err)
@@ -472,8 +472,8 @@ func scanImports(t *testing.T, root string) (edges []importEdge, dirs []string) 
 	return edges, dirs
 }
 
-// TestNamedTestsExist checks that every test cited in the documents exists.
-func TestNamedTestsExist(t *testing.T) {
+// TestTestsCitedInTheDocsExist checks that every test cited in the documents exists.
+func TestTestsCitedInTheDocsExist(t *testing.T) {
 	var all strings.Builder
 	err := filepath.WalkDir(".", func(p string, _ fs.DirEntry, err error) error {
 		if err == nil && strings.HasSuffix(p, "_test.go") {

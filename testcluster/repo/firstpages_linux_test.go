@@ -74,10 +74,10 @@ func machinesOf(script string) []string {
 	}
 }
 
-// TestFirstPages runs each code block in the README and the manual's first page once, exactly as
+// TestIntroDocsRun runs each code block in the README and the manual's first page once, exactly as
 // written. It uses three fresh hosts and a workstation that has only the source code. With -v it
 // prints the transcript.
-func TestFirstPages(t *testing.T) {
+func TestIntroDocsRun(t *testing.T) {
 	slow.Test(t)
 	for name, page := range map[string]string{"README": "README.md", "start": "cmd/peer/manual/start.md"} {
 		t.Run(name, func(t *testing.T) {

@@ -103,9 +103,9 @@ func main() {
 }`, imports, blocks[0], dial)
 }
 
-// TestInstallAsModule installs peer from a git URL, as a user without a checkout would. It builds
+// TestPeerInstallsAndWorksAsAGoModule installs peer from a git URL, as a user without a checkout would. It builds
 // the manual's load balancing code in a module of its own, and runs that against the installed agent.
-func TestInstallAsModule(t *testing.T) {
+func TestPeerInstallsAndWorksAsAGoModule(t *testing.T) {
 	slow.Full(t)
 	dir := t.TempDir()
 	env := append(publish(t, dir), "GOBIN="+dir)

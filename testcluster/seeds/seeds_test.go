@@ -41,7 +41,7 @@ math.Float64frombits(0x3ff8000000000000)
 
 // Every saved fuzz input must belong to a fuzz target, because go test silently ignores the inputs
 // left behind when a target is renamed or moved.
-func TestEveryInputHasItsTarget(t *testing.T) {
+func TestEverySavedFuzzInputBelongsToAFuzzTarget(t *testing.T) {
 	found := 0
 	err := filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {
 		dir, name := filepath.Split(path)

@@ -143,12 +143,12 @@ func testRedisFaults(t *testing.T, r testredis.Redis, dial dialFunc) {
 	works("after a restart")
 }
 
-func TestRedisServerFaults(t *testing.T) {
+func TestFaultInjectionWorksOnARealRedisServer(t *testing.T) {
 	r := testredis.Start(t)
 	testRedisFaults(t, r, realDial)
 }
 
-func TestFallbackRedisFaults(t *testing.T) {
+func TestFaultInjectionWorksOnTheFallbackRedis(t *testing.T) {
 	t.Setenv("PATH", "")
 	t.Setenv("PEER_TEST_REQUIRE", "")
 	r := testredis.StartAny(t)
@@ -158,7 +158,7 @@ func TestFallbackRedisFaults(t *testing.T) {
 	testRedisFaults(t, r, realDial)
 }
 
-func TestEmbeddedRedisFaults(t *testing.T) {
+func TestFaultInjectionWorksOnTheEmbeddedRedis(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := memnet.New(1, memnet.Link{Latency: time.Millisecond / 2})
 		a := n.Host("10.0.0.1")
@@ -168,7 +168,7 @@ func TestEmbeddedRedisFaults(t *testing.T) {
 	})
 }
 
-func TestRedisServerArguments(t *testing.T) {
+func TestExtraArgumentsReachTheRedisServer(t *testing.T) {
 	r := testredis.Start(t, "--requirepass", "secret")
 	c := redisClient(t, r.Addr(), realDial, 10*time.Second)
 	if err := c.Ping(t.Context()).Err(); err == nil {

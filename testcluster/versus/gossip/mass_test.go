@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-func TestRemoved(t *testing.T) {
+func TestRemovedMembersAreParsedFromAgentLogs(t *testing.T) {
 	changed := func(name, state string) string {
 		return "[INFO]  peer.cluster: member changed: member=" + name + " addr=10.78.0.1:7946 state=" + state + " cause=\"\"\n"
 	}

@@ -21,7 +21,7 @@ func ms(values ...float64) figures {
 }
 
 // In these cases, a figure of -n stands for a trial that timed out after n milliseconds.
-func TestCells(t *testing.T) {
+func TestTableCellShowsTheMedianAndRange(t *testing.T) {
 	for _, c := range []struct {
 		f    figures
 		u    unit
@@ -46,7 +46,7 @@ func TestCells(t *testing.T) {
 	}
 }
 
-func TestRatios(t *testing.T) {
+func TestRatioDividesSerfsResultByOurs(t *testing.T) {
 	for _, c := range []struct {
 		ours, serf figures
 		want       string
@@ -63,7 +63,7 @@ func TestRatios(t *testing.T) {
 }
 
 // Each row is measured by exactly one scenario, and no scenario names an unknown row.
-func TestRowsHaveScenarios(t *testing.T) {
+func TestEachTableRowIsMeasuredByExactlyOneScenario(t *testing.T) {
 	var yielded []string
 	for _, s := range scenarios {
 		yielded = append(yielded, s.rows...)
@@ -82,7 +82,7 @@ func TestRowsHaveScenarios(t *testing.T) {
 	}
 }
 
-func TestFlags(t *testing.T) {
+func TestParseAcceptsOnlyValidFlags(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"", ""},
 		{"-rows kill,stop -n 3", ""},

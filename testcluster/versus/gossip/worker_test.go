@@ -146,7 +146,7 @@ func twoHosts(l *lab) error {
 	return nil
 }
 
-func TestCutBlocksTrafficUntilHealed(t *testing.T) {
+func TestPartitionBlocksTrafficUntilHealed(t *testing.T) {
 	for _, tool := range []string{"ip", "nft", "bash", "timeout"} {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("NOT TESTED: there is no %s here", tool)

@@ -28,7 +28,7 @@ func of(values ...float64) figures {
 	return f
 }
 
-func TestCells(t *testing.T) {
+func TestTableCellShowsTheMedianAndRange(t *testing.T) {
 	for _, c := range []struct {
 		f    figures
 		u    unit
@@ -52,7 +52,7 @@ func TestCells(t *testing.T) {
 }
 
 // Each row is measured by exactly one scenario, and no scenario names an unknown row.
-func TestRowsHaveScenarios(t *testing.T) {
+func TestEachTableRowIsMeasuredByExactlyOneScenario(t *testing.T) {
 	yielded := map[string]int{}
 	for _, s := range scenarios {
 		for _, id := range s.rows {
@@ -69,7 +69,7 @@ func TestRowsHaveScenarios(t *testing.T) {
 	}
 }
 
-func TestFlags(t *testing.T) {
+func TestParseAcceptsOnlyValidFlags(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"", ""},
 		{"-rows pair-p50,told -n 1 -t 100ms", ""},

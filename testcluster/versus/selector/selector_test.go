@@ -68,7 +68,7 @@ func TestShortRunProducesAllTables(t *testing.T) {
 	}
 }
 
-func TestFlags(t *testing.T) {
+func TestParseAcceptsOnlyValidFlags(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"", ""},
 		{"-rows rr,quality -n 1", ""},
