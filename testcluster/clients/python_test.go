@@ -61,3 +61,9 @@ func TestPythonLocksWorkWithGeventAndNativeThreads(t *testing.T) {
 func TestPythonLostEventSignalsLockLoss(t *testing.T) {
 	inEach(t, []string{"python"}, func(h *host) { h.startPythonServer("python3", "testdata/lost_event.py").exits() })
 }
+
+func TestPythonReadWithoutDeadlineStaysInterruptible(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) {
+		h.start([]string{"PYTHONPATH=../../agent/api/python"}, "python3", "-B", "testdata/endless_read.py").exits()
+	})
+}

@@ -60,9 +60,16 @@ class BlockingRuntime:
         return socket.create_connection((host, port), _time_left(deadline))
 
     async def read(self, sock: socket.socket, operation: Callable[[], T], deadline: float) -> T:
-        left = _time_left(deadline)
-        sock.settimeout(left if left < MAX_WAIT else None)
-        return operation()
+        # The socket always gets a timeout. Without one, OpenSSL blocks by itself, and a signal that
+        # arrives while it processes a session ticket is not handled until the agent responds.
+        while True:
+            limit = now() + MAX_WAIT
+            sock.settimeout(min(_time_left(deadline), MAX_WAIT))
+            try:
+                return operation()
+            except TimeoutError:
+                if now() < limit:  # the cause is the deadline, or a signal handler
+                    raise
 
     write = read
 
