@@ -51,12 +51,24 @@ func TestPrivilegedPortNeedsTwoUnitSettings(t *testing.T) {
 	}
 }
 
-func TestUnreadableFilesAreReported(t *testing.T) {
-	dir, err := os.MkdirTemp("/tmp", "peer") // TMPDIR may be closed to other users
-	if err != nil {
-		t.Fatal(err)
+// publicTempDir returns a new directory whose parents every user may enter. TMPDIR is the last choice,
+// because it may be private.
+func publicTempDir(t *testing.T) string {
+	t.Helper()
+	parents := []string{"/tmp", "/var/tmp", "/dev/shm", os.TempDir()}
+	for _, parent := range parents {
+		dir, err := os.MkdirTemp(parent, "peer")
+		if err == nil {
+			t.Cleanup(func() { os.RemoveAll(dir) })
+			return dir
+		}
 	}
-	defer os.RemoveAll(dir)
+	t.Fatalf("cannot create a directory in any of %v", parents)
+	return ""
+}
+
+func TestUnreadableFilesAreReported(t *testing.T) {
+	dir := publicTempDir(t)
 	key := filepath.Join(dir, "key")
 	if err := os.WriteFile(key, nil, 0o600); err != nil {
 		t.Fatal(err)
