@@ -52,11 +52,11 @@ func TestAddressChangeIsSeenWithoutARestart(t *testing.T) {
 		w.Logf("seen by all at its new address after %v", took)
 		w.Whole(all, 10*time.Second)
 		if now := w.Status(moved).Node; now.PID != before.PID || !now.StartedAt.Equal(before.StartedAt) {
-			w.Errorf("the member was %+v and is %+v, want the same process", before, now)
+			w.Errorf("member before the address change = %+v, after = %+v; want the same PID and start time", before, now)
 		}
 		for e, err := range moved.Client().Events(w.Context(), api.EventID{Instance: w.Status(moved).Events.Instance}) {
 			if err != nil || e.Type == api.EventReset || e.Instance != w.Status(moved).Events.Instance {
-				w.Errorf("the first event is %+v, %v, and the status has %+v, want no reset and the same instance", e, err, w.Status(moved).Events)
+				w.Errorf("first event = %+v (error: %v), Status.Events = %+v; want no reset event, and the same Instance in both", e, err, w.Status(moved).Events)
 			}
 			break
 		}
@@ -101,7 +101,7 @@ func TestAgentJoinsOnceItsHostHasAnAddress(t *testing.T) {
 		early.Restart(nil)
 		w.Sleep(4 * time.Second)
 		if s := w.Status(early); s.Verdict.OK {
-			w.Errorf("the verdict is OK (%q), want a problem reported", s.Verdict.Text)
+			w.Errorf("the status of a host without an address is OK (%q), want a problem reported", s.Verdict.Text)
 		}
 		early.GiveAddress()
 		given := time.Now()
@@ -161,7 +161,7 @@ func TestUnreachableAdvertisedAddressIsReported(t *testing.T) {
 		}
 		for by, k := range turns {
 			if k > 2 {
-				w.Errorf("%s saw the peer change %d times, want it to stay unreachable", by, k)
+				w.Errorf("%s saw the unreachable member change state %d times, want at most 2", by, k)
 			}
 		}
 		w.Unharmed(start, lost)

@@ -105,7 +105,7 @@ func TestEventSenderGetsEachHandlersAnswer(t *testing.T) {
 		a := got["p1"]
 		b := got["p2"]
 		if a.Output != long || !a.Truncated || b.Output != long+"x" || b.Truncated {
-			t.Errorf("outputs: %d bytes, truncated = %v, and %d bytes, truncated = %v; want only the first truncated", len(a.Output), a.Truncated, len(b.Output), b.Truncated)
+			t.Errorf("p1's output has %d bytes, truncated = %v (want true); p2's output has %d bytes, truncated = %v (want false)", len(a.Output), a.Truncated, len(b.Output), b.Truncated)
 		}
 	})
 }
@@ -143,7 +143,7 @@ func TestEventAnswersReportMembersThatFail(t *testing.T) {
 			"p0": "0", "p1": "unreachable", "p3": "unreachable", "p4": "unreachable", "p5": "timed_out", "p6": "0", "old": "cannot_answer",
 		})
 		if got["old"].ElapsedMS > 0 || got["p1"].ElapsedMS > 0 || got["p3"].ElapsedMS > 20_000 || got["p4"].ElapsedMS > 2000 || took.Round(time.Second) != 30*time.Second {
-			t.Errorf("answers after %v = %+v, want a wait of 30s, with old and p1 immediate, p4 within 2s and p3 within 20s", took, got)
+			t.Errorf("answers after %v = %+v, want a total wait of 30s, with results for the members \"old\" and \"p1\" at once, \"p4\" within 2s and \"p3\" within 20s", took, got)
 		}
 	})
 }

@@ -125,7 +125,7 @@ func TestDampedHostIsLastResort(t *testing.T) {
 		checkSelected(w, nodes, "old", "", "")
 		w.Rotation(bystander, nodes[:9])
 		if s := w.Status(bystander); s.Verdict.OK || len(s.Services.Down) > 0 || !strings.Contains(s.Verdict.Text, "p9 suspect: damped") {
-			w.Errorf("the status is %+v, and has %v as down, want a problem that names p9 as damped, and no service down", s.Verdict, s.Services.Down)
+			w.Errorf("Status has Verdict = %+v and Services.Down = %v, want the problem \"p9 suspect: damped\" and no service down", s.Verdict, s.Services.Down)
 		}
 
 		noError(w, bystander.Client().Drain(w.Context(), "web", ""))
@@ -193,11 +193,11 @@ func TestSuspectHostPicksItsOwnInstance(t *testing.T) {
 		})
 		for i, ask := range []func(*World, *Node, string, string) []string{instancesByNext, instancesByList, instancesByBalance, instancesByConsul} {
 			if got := ask(w, host, "web", ""); !slices.Equal(got, []string{"own"}) {
-				w.Errorf("lookup method %d returned %v, want [own]", i, got)
+				w.Errorf("lookup method %d returned %v, want only the local instance \"own\"", i, got)
 			}
 		}
 		if got := instancesByNext(w, nodes[0], "web", ""); len(got) > 0 {
-			w.Errorf("another host finds %v, want no instance", got)
+			w.Errorf("Next on another host returned %v, want no instance", got)
 		}
 	})
 }

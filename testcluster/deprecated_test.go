@@ -20,7 +20,7 @@ func TestDeprecatedNamesStillWork(t *testing.T) {
 			t.Fatal(err)
 		}
 		if reply, err := bufio.NewReader(conn).ReadString('\n'); reply != "+PONG\r\n" {
-			t.Errorf("got %q, %v; want PONG", reply, err)
+			t.Errorf("reply to PING = %q, %v; want PONG", reply, err)
 		}
 	})
 }

@@ -83,7 +83,7 @@ func smallDisk(w *World, size string) string {
 	}
 	w.Cleanup(func() {
 		if out, err := exec.Command("umount", "--lazy", dir).CombinedOutput(); err != nil {
-			w.Errorf("umount: %s", out)
+			w.Errorf("umount failed: %s", out)
 		}
 	})
 	return dir
@@ -105,7 +105,7 @@ func TestAgentJoinsAndWarnsOnABrokenDisk(t *testing.T) {
 			w.Whole(nodes, 3*time.Second)
 			n.Stop()
 			if out, err := exec.Command("sh", "-c", `cd "$0" && `+tt.fault, dir).CombinedOutput(); err != nil {
-				w.Fatalf("%s: %v: %s", tt.fault, err, out)
+				w.Fatalf("injecting the disk fault with %s failed: %v: %s", tt.fault, err, out)
 			}
 			n.Restart(nil)
 			w.Whole(nodes, 3*time.Second)

@@ -136,12 +136,12 @@ func TestScaleDownForgetsRemovedPods(t *testing.T) {
 				}
 				for _, n := range rest {
 					if all, err := w.Members(n); err != nil || len(all) != tt.keep {
-						w.Errorf("%s lists %v, %v, want %d members", n.Name, all, err, tt.keep)
+						w.Errorf("Members on %s = %v (error: %v), want %d members", n.Name, all, err, tt.keep)
 					}
 				}
 				told := w.Events(start, func(s testcluster.Seen) bool { return s.By == "pod0" && s.Event.Type == api.EventForgotten })
 				if len(told) != len(pods)-tt.keep {
-					w.Errorf("got the events %v, want one for each pod that has gone", told)
+					w.Errorf("EventForgotten events = %v, want one for each removed pod", told)
 				}
 			})
 		})

@@ -61,7 +61,7 @@ func TestGossipPortUnderAttack(t *testing.T) {
 			w.Whole(nodes, 5*time.Second)
 		})
 		if size := w.Status(nodes[0]).Cluster.Size; size != len(nodes) {
-			w.Errorf("%d members, want %d", size, len(nodes))
+			w.Errorf("cluster size after the attack = %d, want %d", size, len(nodes))
 		}
 		w.Unharmed(start)
 	}, namespacesOnly)

@@ -280,7 +280,7 @@ func (h *holders) hold(n *Node, name string, brief bool) {
 		for e, err := range client.Hold(ctx, name, api.LockOptions{}) {
 			switch {
 			case err != nil && ctx.Err() == nil:
-				h.w.Errorf("%s through %s: %v", name, n.Name, err)
+				h.w.Errorf("holding the lock %s through agent %s failed: %v", name, n.Name, err)
 			case err != nil:
 			case e.Type == api.HoldWaiting:
 				asked()
@@ -292,7 +292,7 @@ func (h *holders) hold(n *Node, name string, brief bool) {
 					return
 				}
 			case e.Type == api.HoldLost:
-				h.w.Errorf("%s through %s is lost: %s", name, n.Name, e.Reason)
+				h.w.Errorf("the lock %s, held through agent %s, was lost: %s", name, n.Name, e.Reason)
 			}
 		}
 	})

@@ -104,7 +104,7 @@ func (h *history) check(w *World) {
 	for i, b := range h.holds[1:] {
 		a := h.holds[i]
 		if b.from.Before(a.till) || a.till.IsZero() {
-			w.Errorf("the holds overlap: %s held it until %v, %s from %v", a.by, a.till, b.by, b.from)
+			w.Errorf("two holders overlapped: %s held the lock until %v, and %s held it from %v", a.by, a.till, b.by, b.from)
 		}
 		if b.fence <= a.fence {
 			w.Errorf("fence %d of %s after fence %d of %s, want a higher fence", b.fence, b.by, a.fence, a.by)
@@ -189,10 +189,10 @@ func TestLockStaysExclusiveUnderRedisFaults(t *testing.T) {
 		settled := time.Now()
 		w.Sleep(4 * ttl)
 		if lost := h.lost(settled); lost > 0 {
-			w.Errorf("%d holds were lost at a latency of ttl/5", lost)
+			w.Errorf("%d locks were lost at a latency of TTL/5, want 0", lost)
 		}
 		if h.grants(settled) == 0 {
-			w.Error("nothing was granted at a latency of ttl/5")
+			w.Error("no lock was granted at a latency of TTL/5")
 		}
 		w.Logf("%d grants in %v of slowness", h.grants(slow), time.Since(slow))
 		r.Heal()
@@ -294,7 +294,7 @@ func TestAgentStaysReadyWhileRedisIsDown(t *testing.T) {
 		_, err := nodes[0].Client().Locks(w.Context())
 		var p *api.Problem
 		if !errors.As(err, &p) || p.Kind() != api.KindRedis || p.Fix == "" {
-			w.Errorf("locks without Redis: %v, want a problem of kind %s that names a fix", err, api.KindRedis)
+			w.Errorf("Locks while Redis is down = %v, want an api.Problem of kind %s that suggests a fix", err, api.KindRedis)
 		}
 		if took := time.Since(asked); took > w.Limit(time.Second) {
 			w.Errorf("the error took %v, want at most about 1s", took)
@@ -326,7 +326,7 @@ func TestAgentStaysReadyWhileRedisIsDown(t *testing.T) {
 		r.RestartEmpty()
 		backend(true)
 		if _, err := nodes[0].Client().Locks(w.Context()); err != nil {
-			w.Errorf("locks after Redis came back: %v", err)
+			w.Errorf("Locks failed after Redis restarted: %v", err)
 		}
 	}, realInCI(allWorlds))
 }

@@ -34,7 +34,7 @@ func TestLockPassesToWaiterWhenHolderDies(t *testing.T) {
 		go func() {
 			l, err := second.Acquire(w.Context(), "demo")
 			if err != nil {
-				w.Errorf("wait for the lock: %v", err)
+				w.Errorf("waiting for the lock failed: %v", err)
 			}
 			waiting <- l
 		}()
@@ -76,7 +76,7 @@ func TestLockPassesToWaiterWhenHolderDies(t *testing.T) {
 			return
 		}
 		if l.Fence() <= held.Fence() {
-			w.Errorf("fence %d after %d: it must rise", l.Fence(), held.Fence())
+			w.Errorf("fence = %d, want it above the previous fence %d", l.Fence(), held.Fence())
 		}
 		if w.Name == "virtual" && held.Valid() {
 			w.Error("the old and the new holder's locks are both valid")

@@ -141,7 +141,7 @@ func startJob(w *World, n *Node, flags []string) (finish func()) {
 	return func() {
 		fmt.Fprintln(input, "done")
 		if err := cmd.Wait(); err != nil {
-			w.Errorf("the job has ended with %v, and peer said:\n%s", err, &stderr)
+			w.Errorf("the job failed: %v; peer's stderr:\n%s", err, &stderr)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func TestManyJoinAtOnce(t *testing.T) {
 					wg.Go(func() {
 						time.Sleep(tt.spread * time.Duration(i) / time.Duration(tt.n))
 						if err := n.TryStart(); err != nil {
-							w.Errorf("start %s: %v", n.Name, err)
+							w.Errorf("starting member %s failed: %v", n.Name, err)
 						}
 					})
 				}
@@ -198,7 +198,7 @@ func TestDuplicateNameIsAConflict(t *testing.T) {
 		}
 		for _, n := range []*Node{nodes[1], twin} {
 			if s := w.Status(n); s.Verdict.OK || s.Node.State != "alive" {
-				w.Errorf("%s at %s: %+v, %s, want a problem in the verdict and the state alive", n.Name, n.Addr(), s.Verdict, s.Node.State)
+				w.Errorf("member %s at %s has Verdict = %+v and state %s, want a problem reported and the state \"alive\"", n.Name, n.Addr(), s.Verdict, s.Node.State)
 			}
 		}
 		w.Unharmed(start)

@@ -144,7 +144,7 @@ func longTags(value string) map[string]string {
 func (c mixedCluster) setTags(n *Node, tags map[string]string) {
 	c.Helper()
 	if _, err := n.Client().ChangeTags(c.Context(), api.TagsRequest{Set: tags}); err != nil {
-		c.Fatalf("set a tag of %s: %v", n.Name, err)
+		c.Fatalf("setting a tag on member %s failed: %v", n.Name, err)
 	}
 }
 

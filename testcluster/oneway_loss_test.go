@@ -78,7 +78,7 @@ func TestVerdictsOfRackWithInboundLossAreIgnored(t *testing.T) {
 			w.Sleep(40 * time.Second)
 			w.Whole(rest, 0)
 			if s := w.Status(rack[0]); s.Verdict.OK {
-				w.Errorf("the verdict is OK (%q), want a problem reported", s.Verdict.Text)
+				w.Errorf("the status of a member with inbound loss is OK (%q), want a problem reported", s.Verdict.Text)
 			}
 			w.Heal()
 			w.Whole(nodes, time.Minute)
@@ -167,7 +167,7 @@ func (f fault) run(w *World, n int, during time.Duration, which ...int) {
 			s := w.Status(n)
 			said := findWarning(s, f.wantWarnings)
 			if said == "" {
-				w.Errorf("%s does not say what is wrong with it: %+v", n.Name, s.Warnings)
+				w.Errorf("the status of the faulty member %s lacks the expected warning; warnings: %+v", n.Name, s.Warnings)
 			}
 			w.Logf("%s says of itself: %s", n.Name, said)
 		}

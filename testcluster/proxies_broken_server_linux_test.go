@@ -62,7 +62,7 @@ func TestProxiesIsolateFailingRequests(t *testing.T) {
 				for _, body := range []string{abortBody, errorBody, "order"} {
 					_, err := p.ask(http.MethodPost, body, 0)
 					if wantError := body != "order"; (err != nil) != wantError {
-						w.Errorf("POST %q through %s: error = %v, want an error: %t", body, p.name, err, wantError)
+						w.Errorf("POST %q through %s: error = %v, want failed = %t", body, p.name, err, wantError)
 					}
 				}
 			}

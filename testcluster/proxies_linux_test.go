@@ -119,7 +119,7 @@ func (s *webSite) burst() {
 		for range 30 * len(s.apps) {
 			requests.Go(func() {
 				if _, err := p.ask(http.MethodGet, "", slowResponse); err != nil {
-					s.w.Errorf("burst through %s: %v", p.name, err)
+					s.w.Errorf("a request in the burst through %s failed: %v", p.name, err)
 				}
 			})
 		}

@@ -144,7 +144,7 @@ func TestPickWaitsForTheServiceAfterTheLocalAgentRestarts(t *testing.T) {
 		w.Sleep(time.Second)
 		nodes[2].Restart(nil)
 		if got := <-picked; !slices.Equal(got, []string{"p2"}) {
-			w.Errorf("picked %v, want p2", got)
+			w.Errorf("Next after the restart selected %v, want the instance on \"p2\"", got)
 		}
 	})
 }

@@ -127,7 +127,7 @@ func TestJoinIsSeenByAll(t *testing.T) {
 		}
 		for _, n := range nodes {
 			if s := w.Status(n); !s.Verdict.OK || s.Cluster.Size != 4 || s.Node.State != "alive" {
-				w.Errorf("status of %s: %+v of %d, %s, want OK, 4 members and alive", n.Name, s.Verdict, s.Cluster.Size, s.Node.State)
+				w.Errorf("status of %s: Verdict = %+v, cluster size = %d, state = %s; want OK, 4 and \"alive\"", n.Name, s.Verdict, s.Cluster.Size, s.Node.State)
 			}
 		}
 		w.Unharmed(start)
@@ -148,7 +148,7 @@ func TestKilledPeerIsNeverSelectedAgain(t *testing.T) {
 			w.Rotation(n, rest)
 			all, err := w.Members(n)
 			if m := all[victim.Name]; err != nil || m.State != "failed" || m.Cause != "crashed" || m.Eligible {
-				w.Errorf("%s sees %s %s, %s, %v, want failed, crashed and ineligible", n.Name, victim.Name, m.State, m.Cause, err)
+				w.Errorf("%s sees member %s with state %s and cause %s (error: %v), want state \"failed\", cause \"crashed\" and not eligible", n.Name, victim.Name, m.State, m.Cause, err)
 			}
 		}
 		w.Unharmed(start, victim)
@@ -197,7 +197,7 @@ func TestSilentPeerIsDeclaredUnreachable(t *testing.T) {
 			w.Rotation(n, rest)
 			all, err := w.Members(n)
 			if m := all[victim.Name]; err != nil || m.State != "failed" || m.Cause != "unreachable" {
-				w.Errorf("%s sees %s %s, %s, %v; want failed, unreachable", n.Name, victim.Name, m.State, m.Cause, err)
+				w.Errorf("%s sees member %s with state %s and cause %s (error: %v), want state \"failed\" and cause \"unreachable\"", n.Name, victim.Name, m.State, m.Cause, err)
 			}
 		}
 		w.Unharmed(start, victim)

@@ -23,7 +23,7 @@ func startAll(w *World, nodes []*Node) {
 	for _, n := range nodes {
 		wg.Go(func() {
 			if err := n.TryStart(); err != nil {
-				w.Errorf("start %s: %v", n.Name, err)
+				w.Errorf("starting member %s failed: %v", n.Name, err)
 			}
 		})
 	}
@@ -114,7 +114,7 @@ func TestOldestMemberWithADuplicateNameIsSelected(t *testing.T) {
 		agree(all, webs, 3*time.Second)
 		for _, n := range webs {
 			if s := w.Status(n); s.Verdict.OK || !strings.Contains(s.Verdict.Text+strings.Join(s.Verdict.Reasons, " "), "web") {
-				w.Errorf("the verdict at %s = %+v, want a problem that names web", n.Addr(), s.Verdict)
+				w.Errorf("Status.Verdict on %s = %+v, want a problem that names \"web\"", n.Addr(), s.Verdict)
 			}
 		}
 		webs[0].Stop()

@@ -112,7 +112,7 @@ func (f *shardCluster) check() {
 			overlap := a.till.IsZero() || b.from.Before(a.till)
 			fenceReused := b.fence == a.fence && b.by != a.by
 			if overlap || b.fence < a.fence || fenceReused {
-				f.Errorf("shard %d: %+v, then %+v, want no overlap, and a higher fence for each new owner", s, *a, *b)
+				f.Errorf("shard %d was owned by %+v and then by %+v, want no overlap, and a higher fence for each new owner", s, *a, *b)
 			}
 		}
 	}
@@ -306,7 +306,7 @@ func TestShardsLeaveTwoFailingHosts(t *testing.T) {
 		noError(w, err)
 		for _, host := range set.Hosts[1:] {
 			if host.Ineligible != api.IneligibleFailing || !strings.Contains(host.Reason, "no disk") {
-				w.Errorf("host = %+v, want it failing, with the reason", host)
+				w.Errorf("ShardSet lists the host %+v, want IneligibleFailing with the reason \"no disk\"", host)
 			}
 		}
 		for _, n := range nodes {
@@ -352,7 +352,7 @@ func TestShardsFailOverWhenTheyHang(t *testing.T) {
 			b := last(i)
 			after := b.from.Sub(start)
 			if i == victim && (b.by != nodes[1].Name || after < 2*time.Second || after > 3100*ms) {
-				w.Errorf("the hung shard began on %s after %v, want it on the other host within 3 s of its last pass", b.by, after)
+				w.Errorf("the hung shard restarted on %s after %v, want it on the other host after 2s to 3.1s", b.by, after)
 			}
 			if i != victim && after > 0 {
 				w.Errorf("the healthy shard %d was restarted", i)

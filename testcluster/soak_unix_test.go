@@ -20,7 +20,7 @@ import (
 func TestSoakOfProcesses(t *testing.T) {
 	lasts, err := time.ParseDuration(cmp.Or(os.Getenv("PEER_TEST_SOAK"), "0s"))
 	if err != nil {
-		t.Fatal("PEER_TEST_SOAK:", err)
+		t.Fatal("PEER_TEST_SOAK is invalid:", err)
 	}
 	if lasts <= 0 {
 		t.Skip("by hand: it takes as long as PEER_TEST_SOAK says, such as 10m")

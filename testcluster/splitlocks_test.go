@@ -43,7 +43,7 @@ func TestStatusWarnsOfMembersWithDifferentRedis(t *testing.T) {
 						}
 					}
 					if named != split || s.Verdict.OK == split || strings.Contains(s.Verdict.Text, "locks ok") == split {
-						w.Errorf("status verdict = %+v, warnings = %+v; want a redis_differs problem = %v", s.Verdict, s.Warnings, split)
+						w.Errorf("Status has Verdict = %+v and Warnings = %+v; want redis_differs reported = %v", s.Verdict, s.Warnings, split)
 					}
 				}
 				w.Sleep(8 * time.Second)

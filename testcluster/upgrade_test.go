@@ -39,7 +39,7 @@ func upgradeAndBack(t *testing.T, from testcluster.Release) {
 		w.StartRedis()
 		key := filepath.Join(testenv.ShortDir(t), "gossip.key")
 		if out, err := exec.Command(old, "keygen", "-o", key).CombinedOutput(); err != nil {
-			w.Fatalf("peer keygen: %v\n%s", err, out)
+			w.Fatalf("peer keygen failed: %v\n%s", err, out)
 		}
 		var nodes []*Node
 		for _, name := range []string{"p0", "p1", "p2"} {

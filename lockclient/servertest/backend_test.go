@@ -92,7 +92,7 @@ func TestLocksWorkOverTLS(t *testing.T) {
 	_, err := c.TryAcquire(t.Context(), "demo")
 	var u *lockclient.UnavailableError
 	if !errors.As(err, &u) || u.Cause != lockclient.CauseTLS {
-		t.Errorf("an unknown authority: got %v, want %q", err, lockclient.CauseTLS)
+		t.Errorf("TryAcquire with an unknown certificate authority = %v, want the cause %q", err, lockclient.CauseTLS)
 	}
 	c = s.Client(t, func(cfg *lockclient.Config) { cfg.URL = "rediss://" + s.Addr })
 	if _, err = c.TryAcquire(t.Context(), "demo"); !errors.As(err, &u) || !strings.Contains(u.Fix, "TLS") {
@@ -159,7 +159,7 @@ func TestOptionsNeedTheirDocumentedPermissions(t *testing.T) {
 		_, err := s.Client(t, user, tt.change).TryAcquire(t.Context(), "demo")
 		var u *lockclient.UnavailableError
 		if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
-			t.Errorf("%s: error without the permission = %v, want %q", tt.lead, err, lockclient.CausePermission)
+			t.Errorf("%s: TryAcquire without the permission = %v, want the cause %q", tt.lead, err, lockclient.CausePermission)
 		}
 		s.Do(append([]any{"ACL", "SETUSER", "peer"}, moreRights(t, tt.lead)...)...)
 		time.Sleep(2100 * time.Millisecond) // INFO reports uptime in whole seconds, and may be one ahead
@@ -218,7 +218,7 @@ func TestDocumentedACLIsSufficientAndMinimal(t *testing.T) {
 	_, err := c.Acquire(t.Context(), "demo")
 	var u *lockclient.UnavailableError
 	if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
-		t.Errorf("error without channel permissions = %v, want %q", err, lockclient.CausePermission)
+		t.Errorf("Acquire without channel permissions = %v, want the cause %q", err, lockclient.CausePermission)
 	}
 }
 
@@ -341,7 +341,7 @@ func threePrimaries(t *testing.T) []*locktest.Server {
 	for _, n := range nodes {
 		for !strings.Contains(fmt.Sprint(n.Do("CLUSTER", "INFO")), "cluster_state:ok") {
 			if time.Now().After(deadline) {
-				t.Fatalf("no cluster after 20 s: %v", n.Do("CLUSTER", "INFO"))
+				t.Fatalf("Redis Cluster did not form within 20s; CLUSTER INFO: %v", n.Do("CLUSTER", "INFO"))
 			}
 			time.Sleep(50 * time.Millisecond) // the nodes are separate processes, so poll
 		}
@@ -386,18 +386,18 @@ func TestErrorNamesTheClusterPrimaryThatIsDown(t *testing.T) {
 	}
 	for deadline := time.Now().Add(30 * time.Second); !named(c.Stats().LastError); time.Sleep(20 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("Stats = %+v, want an error of %s", c.Stats(), dead.Addr)
+			t.Fatalf("Stats = %+v, want LastError to name the dead primary %s", c.Stats(), dead.Addr)
 		}
 	}
 	if _, err := lockclient.Examine(t.Context(), lockclient.Config{URL: "redis+cluster://" + works.Addr}); !named(err) {
-		t.Errorf("Examine: got %v, want an error of %s", err, dead.Addr)
+		t.Errorf("Examine = %v, want an error that names the dead primary %s", err, dead.Addr)
 	}
 	locktest.Hold(t, c, "peer doctor").Release(t.Context())
 	time.Sleep(5 * time.Second)
 	mu.Lock()
 	defer mu.Unlock()
 	if s := c.Stats(); !s.Up || !named(s.LastError) || len(down) > 0 {
-		t.Errorf("Stats = %+v, down %v, want up, with an error of %s", s, down, dead.Addr)
+		t.Errorf("Stats = %+v, reported outages = %v; want Up, no outages, and LastError naming the dead primary %s", s, down, dead.Addr)
 	}
 }
 
@@ -460,7 +460,7 @@ func TestTLSFilesAreLoadedAndValidated(t *testing.T) {
 		cfg.CAFile = cert
 	})
 	if _, err := c.TryAcquire(t.Context(), "demo"); !errors.Is(err, lockclient.ErrUnavailable) {
-		t.Errorf("without a certificate of its own: got %v, want ErrUnavailable", err)
+		t.Errorf("TryAcquire without a client certificate = %v, want ErrUnavailable", err)
 	}
 	open := filepath.Join(dir, "open.pem")
 	b, err := os.ReadFile(key)

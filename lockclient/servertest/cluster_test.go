@@ -161,7 +161,7 @@ func TestClusterWithoutSlotsGivesAClearError(t *testing.T) {
 		s.Need("7.0")
 		c := locktest.Started(t, lockclient.Config{URL: "redis+cluster://" + s.Addr})
 		if _, err := c.Inspect(t.Context(), "demo"); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("error = %v, want %q", err, want)
+			t.Errorf("Inspect = %v, want an error that contains %q", err, want)
 		}
 	}
 }

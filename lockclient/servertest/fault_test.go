@@ -154,7 +154,7 @@ func TestQuietAfterStartOutlastsTheOldLease(t *testing.T) {
 	_, err := w.Client("c", longer).TryAcquire(t.Context(), "demo")
 	var u *lockclient.UnavailableError
 	if !errors.As(err, &u) || u.Cause != lockclient.CauseStarted {
-		t.Errorf("error = %v, want %q", err, lockclient.CauseStarted)
+		t.Errorf("TryAcquire within QuietAfterStart = %v, want the cause %q", err, lockclient.CauseStarted)
 	}
 	time.Sleep(w.TTL + 2*time.Second) // Redis counts in whole seconds
 	l := locktest.Hold(t, a, "demo")
@@ -422,7 +422,7 @@ func TestClosedConnectionsCauseNoReconnectStorm(t *testing.T) {
 			_, err := c.TryAcquire(t.Context(), "demo")
 			var u *lockclient.UnavailableError
 			if !errors.As(err, &u) || u.Cause != lockclient.CauseCut {
-				t.Fatalf("error = %v, want %q", err, lockclient.CauseCut)
+				t.Fatalf("TryAcquire while Redis closes connections = %v, want the cause %q", err, lockclient.CauseCut)
 			}
 			time.Sleep(400 * time.Millisecond)
 		}
@@ -477,7 +477,7 @@ func TestUnreachableWaiterBlocksOnlyUntilClaimExpires(t *testing.T) {
 		won := locktest.ReceiveWithin(t, w.TTL, "the one behind", third)
 		claim := w.TTL / 3
 		if won.Err != nil || won.At.Sub(start) > claim+50*time.Millisecond {
-			t.Errorf("Acquire returned after %v with error %v, want the lock within the claim of %v", won.At.Sub(start), won.Err, claim)
+			t.Errorf("Acquire returned after %v with error %v, want the lock within the unreachable waiter's claim timeout of %v", won.At.Sub(start), won.Err, claim)
 		}
 		w.Net.Heal()
 		won.Lock.Release(t.Context())
@@ -677,7 +677,7 @@ func TestForceReleaseNotifiesTheHolderAndGrantsToTheNextWaiter(t *testing.T) {
 		start := time.Now()
 		info := locktest.Must[lockclient.Info](t)(c.ForceRelease(t.Context(), "demo"))
 		if info.Holder == nil || info.Holder.Node != "a" || info.Fence != l.Fence() {
-			t.Errorf("ForceRelease = %+v, want client a as the evicted holder", info)
+			t.Errorf("ForceRelease = %+v, want client \"a\" as the evicted holder", info)
 		}
 		limit := 10*time.Millisecond + w.Slack
 		if d := locktest.ReceiveWithin(t, w.TTL, "the loss", lost).Sub(start); d > limit {
@@ -736,7 +736,7 @@ func TestForceReleaseNotifiesAllSharedHolders(t *testing.T) {
 		time.Sleep(time.Second) // lets all clients subscribe
 		info := locktest.Must[lockclient.Info](t)(c.ForceRelease(t.Context(), "demo"))
 		if len(info.Holders) != 2 || info.ExpiresIn > w.TTL || info.ExpiresIn < w.TTL/2 {
-			t.Errorf("ForceRelease = %+v, want clients a and b as the evicted holders", info)
+			t.Errorf("ForceRelease = %+v, want clients \"a\" and \"b\" as the evicted holders", info)
 		}
 		for _, l := range lost {
 			locktest.ReceiveWithin(t, 10*time.Millisecond, "the loss", l)

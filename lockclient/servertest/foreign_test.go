@@ -37,7 +37,7 @@ func TestClientWaitsForAnotherLibrarysLock(t *testing.T) {
 				for _, opts := range [][]lockclient.Option{nil, {lockclient.Shared()}} {
 					_, err := c.TryAcquire(ctx, "demo", opts...)
 					if held, ok := errors.AsType[*lockclient.HeldError](err); !ok || held.Holder.Node != "another program" {
-						t.Fatalf("error = %v, want a HeldError that names another program", err)
+						t.Fatalf("TryAcquire = %v, want a HeldError that names another program", err)
 					}
 				}
 				// With this time to live a heartbeat is due only after half a minute.

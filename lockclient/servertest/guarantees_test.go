@@ -362,7 +362,7 @@ func (g guarantee) checkAfterFault(t *testing.T, c *lockCell) {
 	}
 	for _, l := range held {
 		if err := l.Release(t.Context()); err != nil {
-			t.Errorf("a holder's release: %v", err)
+			t.Errorf("a holder's Release failed: %v", err)
 		}
 	}
 	if g.waiters != waitersFail {
@@ -416,7 +416,7 @@ func wantCause(t *testing.T, who string, err error, want lockclient.Cause) {
 		return
 	}
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || u.Cause != want || u.Fix == "" {
-		t.Errorf("%s: got %v, want the cause %q", who, err, want)
+		t.Errorf("%s: lock error = %v, want the cause %q and a suggested fix", who, err, want)
 	}
 }
 

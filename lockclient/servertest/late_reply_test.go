@@ -72,11 +72,11 @@ func TestHandedOverLockIsKeptOnASlowLink(t *testing.T) {
 					go l.Release(t.Context())
 					won := locktest.ReceiveWithin(t, 20*time.Second, "the grant", next)
 					if won.Err != nil {
-						t.Fatalf("phase %v: the waiter's Acquire failed: %v", phase, won.Err)
+						t.Fatalf("release delayed by %v: the waiter's Acquire failed: %v", phase, won.Err)
 					}
 					time.Sleep(lockclient.DefaultTTL)
 					if !won.Lock.Valid() {
-						t.Errorf("phase %v: the lock was lost after the handover: %v", phase, won.Lock.Err())
+						t.Errorf("release delayed by %v: the lock was lost after the handover: %v", phase, won.Lock.Err())
 					}
 					if err := won.Lock.Release(t.Context()); err != nil {
 						t.Error(err)
@@ -126,7 +126,7 @@ func TestAcquireTimesOutIfFirstReplyExceedsTTL(t *testing.T) {
 		_, err := a.Acquire(t.Context(), "demo", lockclient.WithTTL(time.Second))
 		var u *lockclient.UnavailableError
 		if !errors.As(err, &u) || u.Cause != lockclient.CauseTimeout || !strings.Contains(err.Error(), "in time") {
-			t.Errorf("error = %v, want %q", err, lockclient.CauseTimeout)
+			t.Errorf("Acquire with replies slower than the TTL = %v, want the cause %q", err, lockclient.CauseTimeout)
 		}
 		w.Redis.Heal()
 		time.Sleep(3 * time.Second)
@@ -194,7 +194,7 @@ func TestForceReleaseThatOvertakesGrantLosesTheLock(t *testing.T) {
 		}()
 		time.Sleep(50 * time.Millisecond)
 		if info := locktest.Must[lockclient.Info](t)(b.ForceRelease(t.Context(), "demo")); info.Holder == nil || info.Holder.Node != "a" {
-			t.Fatalf("ForceRelease evicted %+v, want a", info.Holder)
+			t.Fatalf("ForceRelease evicted %+v, want holder \"a\"", info.Holder)
 		}
 		time.Sleep(50 * time.Millisecond)
 		answers.open()

@@ -90,7 +90,7 @@ func startContender(t *testing.T, h *history, url string, id int) (cmd *exec.Cmd
 		in.Close()
 		<-done
 		if err := cmd.Wait(); err != nil {
-			t.Errorf("contender %d: %v", id, err)
+			t.Errorf("contender process %d failed: %v", id, err)
 		}
 	})
 }

@@ -228,7 +228,7 @@ func record(t *testing.T, w locktest.Env, random testenv.Rand, clients int, leng
 	}
 	t.Logf("%d holds were resumed", resumed)
 	if resumed == 0 && w.Net != nil { // a short real-time run may not resume any
-		t.Error("no hold was resumed, so the run did not test Resume")
+		t.Error("no lock was resumed, so the run did not test Resume")
 	}
 	enough := 20
 	if w.Net == nil {

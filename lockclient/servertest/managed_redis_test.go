@@ -336,7 +336,7 @@ func TestManagedRedisSupportsEveryFeature(t *testing.T) {
 	cfg.PasswordFile = password
 	var u *lockclient.UnavailableError
 	if _, err := lockclient.Examine(t.Context(), cfg); !errors.As(err, &u) || u.Cause != lockclient.CauseTLS {
-		t.Errorf("a certificate for a name, without ServerName: got %v, want %q", err, lockclient.CauseTLS)
+		t.Errorf("Examine without the ServerName that the certificate needs = %v, want the cause %q", err, lockclient.CauseTLS)
 	}
 }
 
@@ -350,7 +350,7 @@ func useEveryFeature(t *testing.T, config func(right string) lockclient.Config) 
 	check := func(what string, err, want error) {
 		t.Helper()
 		if !errors.Is(err, want) {
-			t.Errorf("%s: got %v, want %v", what, err, want)
+			t.Errorf("%s returned the error %v, want %v", what, err, want)
 		}
 	}
 	try := func(name string, opts ...lockclient.Option) error {

@@ -283,7 +283,7 @@ func keepsGuarantees(t *testing.T, c, other *lockclient.Client) {
 	for _, name := range names {
 		locks = append(locks, locktest.Hold(t, c, name))
 		if _, err := other.TryAcquire(ctx, name); !errors.Is(err, lockclient.ErrHeld) {
-			t.Fatalf("a second holder of %s: got %v, want ErrHeld", name, err)
+			t.Fatalf("another client's TryAcquire(%s) = %v, want ErrHeld", name, err)
 		}
 	}
 	var listed []string
@@ -291,7 +291,7 @@ func keepsGuarantees(t *testing.T, c, other *lockclient.Client) {
 		listed = append(listed, info.Name)
 	}
 	if !slices.Equal(listed, names) {
-		t.Errorf("listed %q, want %q", listed, names)
+		t.Errorf("List returned the locks %q, want %q", listed, names)
 	}
 
 	renewed := locktest.Hold(t, c, "renewed", lockclient.WithTTL(4*time.Second))
@@ -395,7 +395,7 @@ func TestCallerSuppliedClientForWrongServerKindFails(t *testing.T) {
 	t.Cleanup(func() { rdb.Close() })
 	_, err := locktest.Started(t, lockclient.Config{Redis: rdb}).TryAcquire(t.Context(), "demo")
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || u.Cause != lockclient.CauseReadOnly {
-		t.Errorf("ReplicaOnly: got %v, want %q", err, lockclient.CauseReadOnly)
+		t.Errorf("TryAcquire with a ReplicaOnly client = %v, want the cause %q", err, lockclient.CauseReadOnly)
 	}
 }
 
@@ -440,7 +440,7 @@ func TestStartRejectsOnlyUnsupportedRedisClients(t *testing.T) {
 	} {
 		cfg := lockclient.Config{Redis: tt.rdb}
 		if got := cfg.Keyspace(); got != tt.keyspace {
-			t.Errorf("%s: got the keyspace %q, want %q", name, got, tt.keyspace)
+			t.Errorf("%s: Keyspace() = %q, want %q", name, got, tt.keyspace)
 		}
 		c, err := lockclient.Start(cfg)
 		if (err != nil) != (tt.refusal != "") || !strings.Contains(fmt.Sprint(err), tt.refusal) {

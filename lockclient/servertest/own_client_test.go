@@ -105,12 +105,12 @@ func TestForceReleaseIsNotRetriedByTheRedisClient(t *testing.T) {
 			time.Sleep(time.Second)
 			lose.Armed.Store(true)
 			if _, err := admin.ForceRelease(t.Context(), "demo"); !errors.Is(err, lockclient.ErrUnavailable) {
-				t.Errorf("own client = %v: ForceRelease = %v, want an error for the lost reply", callers, err)
+				t.Errorf("caller-supplied client = %v: ForceRelease = %v, want an error for the lost reply", callers, err)
 			}
 			l := locktest.ReceiveWithin(t, time.Second, "the next", next).Lock
 			time.Sleep(time.Second)
 			if !l.Valid() {
-				t.Errorf("own client = %v: the next holder lost its lock: %v", callers, l.Err())
+				t.Errorf("caller-supplied client = %v: the next holder lost its lock: %v", callers, l.Err())
 			}
 		})
 	}

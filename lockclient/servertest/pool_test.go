@@ -85,7 +85,7 @@ func TestCallsSurviveClosedPooledConnections(t *testing.T) {
 			locktest.Hold(t, c, "demo")
 			spoil()
 			if _, err := c.ForceRelease(t.Context(), "demo"); err != nil {
-				t.Errorf("release by force: %v", err)
+				t.Errorf("ForceRelease failed: %v", err)
 			}
 		})
 	}
@@ -172,7 +172,7 @@ func TestLocksUsePipelinePoolAtMaxActiveConns(t *testing.T) {
 	}
 	_, err := exhaustedClient(-1).TryAcquire(t.Context(), "demo")
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || !strings.Contains(u.Fix, "MaxActiveConns") {
-		t.Errorf("without a pipeline pool: got %v, want a fix that names MaxActiveConns", err)
+		t.Errorf("TryAcquire without a pipeline pool = %v, want an UnavailableError whose Fix names MaxActiveConns", err)
 	}
 }
 

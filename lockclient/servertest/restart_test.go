@@ -72,7 +72,7 @@ func TestWaitersKeepTheirOrderAcrossARedisRestart(t *testing.T) {
 						got = append(got, j)
 					}
 					if !slices.Equal(got, []int{0, 1, 2, 3, 4}) {
-						t.Errorf("lock %d was given to %v, want the order in which they asked", i, got)
+						t.Errorf("lock %d was granted to its waiters in the order %v, want the queue order [0 1 2 3 4]", i, got)
 					}
 				}
 			})

@@ -418,7 +418,7 @@ func TestErrorIsPermanentOnlyIfEverySentinelFailsPermanently(t *testing.T) {
 		_, err := primary.Client(t, func(cfg *lockclient.Config) { cfg.URL = url }).TryAcquire(t.Context(), "demo")
 		var u *lockclient.UnavailableError
 		if !errors.As(err, &u) || u.Cause != cause || !strings.Contains(err.Error(), says) || strings.Contains(err.Error(), "\n") {
-			t.Errorf("got %v, want %q and %q in one line", err, cause, says)
+			t.Errorf("TryAcquire = %v, want the cause %q and a one-line message with %q", err, cause, says)
 		}
 	}
 	expect(url+"ly", lockclient.CauseOther, "check the name")

@@ -28,12 +28,12 @@ func refusedWith(t *testing.T, c *lockclient.Client, cause lockclient.Cause, wor
 	_, err := c.Acquire(ctx, "demo")
 	var u *lockclient.UnavailableError
 	if !errors.As(err, &u) || u.Cause != cause {
-		t.Errorf("error = %v, want %q", err, cause)
+		t.Errorf("Acquire = %v, want the cause %q", err, cause)
 		return
 	}
 	for _, w := range words {
 		if !strings.Contains(err.Error(), w) {
-			t.Errorf("error = %v, want %q in it", err, w)
+			t.Errorf("Acquire = %v, want an error that contains %q", err, w)
 		}
 	}
 }
@@ -58,7 +58,7 @@ func TestTooManyClientsReportsCauseClients(t *testing.T) {
 		}
 		time.Sleep(20 * time.Millisecond) // the connection of startRedis may still count as a client
 		if time.Since(began) > 10*time.Second {
-			t.Fatalf("got %q, want a PONG", line)
+			t.Fatalf("reply to PING = %q, want PONG within 10s", line)
 		}
 	}
 	c := s.Client(t)

@@ -82,7 +82,7 @@ func TestSuspendedHolderLosesLockAndIsFencedOff(t *testing.T) {
 	})
 	lines := bufio.NewScanner(out)
 	if !lines.Scan() || !strings.HasPrefix(lines.Text(), "held ") {
-		t.Fatalf("the holder printed %q, want a line that starts with held", lines.Text())
+		t.Fatalf("the holder printed %q, want a line that starts with \"held\"", lines.Text())
 	}
 	time.Sleep(500 * time.Millisecond)
 	testenv.Suspend(cmd.Process)
@@ -109,7 +109,7 @@ func TestSuspendedHolderLosesLockAndIsFencedOff(t *testing.T) {
 		t.Errorf("the resumed holder's output = %q, want %q", got, want)
 	}
 	if v := admin.Get(t.Context(), "{r}").Val(); v != "fresh" {
-		t.Errorf("stored value = %q, want fresh", v)
+		t.Errorf("stored value = %q, want \"fresh\"", v)
 	}
 	time.Sleep(300 * time.Millisecond)
 	if info := locktest.Must[lockclient.Info](t)(c.Inspect(t.Context(), "demo")); !l.Valid() || info.Fence != l.Fence() || info.Holder == nil {
@@ -130,7 +130,7 @@ func TestWaitReplicasGrantsOnlyAfterReplication(t *testing.T) {
 	start := time.Now()
 	_, err := c.Acquire(t.Context(), "demo")
 	if !errors.Is(err, lockclient.ErrNotReplicated) {
-		t.Errorf("without a replica: got %v, want ErrNotReplicated", err)
+		t.Errorf("Acquire without a replica = %v, want ErrNotReplicated", err)
 	}
 	if d := time.Since(start); d > 7*time.Second { // the call's timeout is eight seconds
 		t.Errorf("the call took %v to fail, want at most 7s", d)
@@ -143,7 +143,7 @@ func TestWaitReplicasGrantsOnlyAfterReplication(t *testing.T) {
 	locktest.StartRedis(t, "--replicaof", host, port)
 	for deadline := time.Now().Add(20 * time.Second); !strings.Contains(fmt.Sprint(primary.Do("INFO", "replication")), "state=online"); {
 		if time.Now().After(deadline) {
-			t.Fatal("no replica after 20 s")
+			t.Fatal("the replica did not come online within 20s")
 		}
 		time.Sleep(20 * time.Millisecond) // Redis is a separate process, so poll
 	}

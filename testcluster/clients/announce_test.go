@@ -83,7 +83,7 @@ func TestOptionalAnnouncementStartsWithoutAnAgent(t *testing.T) {
 			h.Errorf("the instance is still listed as %s, want it removed", got)
 		}
 		if warnings := strings.Count(string(must(os.ReadFile(p.stderr))), "failed to announce"); warnings != 1 {
-			h.Errorf("got %d warnings, want 1", warnings)
+			h.Errorf("stderr has %d \"failed to announce\" warnings, want 1", warnings)
 		}
 	})
 }

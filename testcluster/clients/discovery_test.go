@@ -41,7 +41,7 @@ func TestClientsPickOnlyEligibleInstancesByPolicy(t *testing.T) {
 		p := h.drive("calls")
 		p.call("instances", "81 82")
 		if first, second := p.call("pick", "81 82|82 81"), p.call("pick", "81 82|82 81"); first == second {
-			h.Errorf("picked %s twice, want a different order each time", first)
+			h.Errorf("two pick calls both returned the order %s, want different orders", first)
 		}
 		for range 2 {
 			p.call("by_key", fmt.Sprint(owner.Port))

@@ -98,7 +98,7 @@ func TestFirstCallRetriesOnlyIfTheAgentAppearsToBeStarting(t *testing.T) {
 				want = api.KindUnauthorized
 			}
 			if got := p.call(c.call, "error .*"); !strings.HasSuffix(got, " "+string(want)) {
-				h.Errorf("%s: got %q, want the type %s", c.name, got, want)
+				h.Errorf("%s: the client printed %q, want an error of kind %s", c.name, got, want)
 			}
 			p.exits()
 		}
@@ -129,7 +129,7 @@ func TestUnreachableAgentIsRetriedOnlyWithAnExplicitWait(t *testing.T) {
 		} {
 			h.drive("lock", "demo", forMinute, wait, exclusive).expect("error Unavailable unreachable")
 			if got := attempts.Swap(0); got < want.least || got > want.most {
-				h.Errorf("wait %s: got %d attempts, want %d to %d", wait, got, want.least, want.most)
+				h.Errorf("lock call with wait = %s: the client made %d attempts, want %d to %d", wait, got, want.least, want.most)
 			}
 		}
 	})

@@ -116,7 +116,7 @@ func (h *host) requestUntilReplaced(url string, old []int) {
 	h.await("the old workers exit", func() bool {
 		h.getConcurrently(url, recipeWorkers)
 		if got := h.shop(); len(got) != 1 {
-			h.Fatalf("got %+v, want one instance of shop", got)
+			h.Fatalf("instances of the service \"shop\" = %+v, want exactly one", got)
 		}
 		return !slices.ContainsFunc(old, func(pid int) bool { return syscall.Kill(pid, 0) == nil })
 	})

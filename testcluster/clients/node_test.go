@@ -60,7 +60,7 @@ func (h *host) runTool(name string, args ...string) {
 	cmd.Dir = h.dir
 	cmd.Env = slices.Concat(testenv.CleanEnv(), h.env, []string{"TMPDIR=" + h.dir})
 	if out, err := cmd.CombinedOutput(); err != nil {
-		h.Errorf("%s %s: %v\n%s", name, args, err, out)
+		h.Errorf("running %s %s failed: %v\n%s", name, args, err, out)
 	}
 }
 

@@ -116,7 +116,7 @@ func TestAllInstancesAreOfferedIfAllFail(t *testing.T) {
 		}
 		for id, s := range servers {
 			if got := s.requests.Load(); got != 10 {
-				h.Errorf("%s got %d of 10 calls, want all", id, got)
+				h.Errorf("server %s received %d requests, want 10", id, got)
 			}
 		}
 	})

@@ -110,7 +110,7 @@ func TestCallsFailAtOnceInAnOutage(t *testing.T) {
 		wantRepeated := func(situation, call string, want bool) {
 			p.call(call, "error Unavailable stopping")
 			if attempts := refused.Swap(0); (attempts > 1) != want {
-				h.Errorf("%s: %s made %d attempts, want retries = %v", situation, call, attempts, want)
+				h.Errorf("%s: the %s call made %d attempts, want retried = %v", situation, call, attempts, want)
 			}
 		}
 		wantRepeated("never reached", "pick", false)

@@ -196,7 +196,7 @@ func TestAcceptedBreaksHaveReasons(t *testing.T) {
 			knownPart := slices.Contains([]string{"go", "python", "node"}, part) || parts[part] != nil
 			valid := known && knownPart
 			if release != "#" && !valid {
-				t.Errorf("want RELEASE PART BREAK, got %s", line)
+				t.Errorf("an accepted break must have the form RELEASE PART BREAK with a known release and part, got the line %s", line)
 			}
 		}
 	}

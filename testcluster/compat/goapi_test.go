@@ -86,7 +86,7 @@ func output(t *testing.T, dir string, line ...string) string {
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s in %s: %v\n%s", cmd, dir, err, &stderr)
+		t.Fatalf("running %s in %s failed: %v\n%s", cmd, dir, err, &stderr)
 	}
 	return string(out)
 }

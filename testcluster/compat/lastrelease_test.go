@@ -123,7 +123,7 @@ func (s oldSuite) run(t *testing.T, names []string) {
 				case "SKIP":
 					t.Skip(result.output)
 				case "FAIL":
-					t.Errorf("%s\n\n%s", result.output, s.advice(t, test.name))
+					t.Errorf("the last release's test failed against this tree:\n%s\n\n%s", result.output, s.advice(t, test.name))
 				}
 			})
 		})

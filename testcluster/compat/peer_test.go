@@ -47,7 +47,7 @@ func (p peer) run(t *testing.T, env []string, args ...string) result {
 	cmd.Stderr = &stderr
 	cmd.WaitDelay = time.Second
 	if err := cmd.Run(); cmd.ProcessState == nil || ctx.Err() != nil {
-		t.Fatalf("%s: %v\n%s", cmd, err, &stderr)
+		t.Fatalf("%s failed to start or timed out: %v\n%s", cmd, err, &stderr)
 	}
 	return result{stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()}
 }

@@ -180,7 +180,7 @@ func recordRedis(t *testing.T, p peer, release string) {
 	for n := range 2 {
 		p.spawn(t, append(env, "PEER_NAME=b"), "lock", "--ttl", "2m", heldLock, "--", "true")
 		if !eventually(func() bool { return len(list(at(a.ask("GET "+path).json, "waiters"))) > n }) {
-			t.Fatal("a waiter is not listed")
+			t.Fatal("timed out waiting for the HTTP API to list the lock's new waiter")
 		}
 	}
 	p.must(t, append(env, "PEER_NAME=b"), "lock", "released", "--", "true")
@@ -213,7 +213,7 @@ func recordRedis(t *testing.T, p peer, release string) {
 				add("ZADD", key, strconv.FormatFloat(z.Score, 'f', -1, 64), fmt.Sprint(z.Member))
 			}
 		default:
-			t.Fatalf("%s is a %s: add that type here", key, kind)
+			t.Fatalf("the Redis key %s has the type %s, which this test cannot record: add a case for it", key, kind)
 		}
 		if ttl := rdb.PTTL(ctx, key).Val(); ttl > 0 {
 			add("PEXPIRE", key, fmt.Sprint(ttl.Milliseconds()))

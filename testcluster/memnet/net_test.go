@@ -99,7 +99,7 @@ func received(p net.PacketConn, wait time.Duration) []string {
 func write(t testing.TB, c net.Conn, s string) {
 	t.Helper()
 	if _, err := io.WriteString(c, s); err != nil {
-		t.Fatalf("write %q: %v", s, err)
+		t.Fatalf("Write(%q) failed: %v", s, err)
 	}
 }
 
@@ -108,7 +108,7 @@ func wantRead(t testing.TB, c net.Conn, s string) {
 	t.Helper()
 	b := make([]byte, len(s))
 	if _, err := io.ReadFull(c, b); err != nil || string(b) != s {
-		t.Fatalf("read: got %q, %v, want %q", b, err, s)
+		t.Fatalf("read %q from the stream (error: %v), want %q", b, err, s)
 	}
 }
 
@@ -116,7 +116,7 @@ func wantRead(t testing.TB, c net.Conn, s string) {
 func wantElapsed(t testing.TB, start time.Time, d time.Duration) {
 	t.Helper()
 	if got := time.Since(start); got != d {
-		t.Errorf("took %v, want %v", got, d)
+		t.Errorf("elapsed virtual time = %v, want %v", got, d)
 	}
 }
 
@@ -222,7 +222,7 @@ func TestListenRejectsUsedAndForeignAddresses(t *testing.T) {
 	} {
 		got, err := a.Listen(tt.addr)
 		if !errors.Is(err, tt.want) {
-			t.Errorf("listen %v: got %v, want %v", tt.addr, err, tt.want)
+			t.Errorf("Listen(%v) = %v, want %v", tt.addr, err, tt.want)
 		}
 		if err == nil {
 			got.Close()
@@ -231,7 +231,7 @@ func TestListenRejectsUsedAndForeignAddresses(t *testing.T) {
 	l.Close()
 	again, err := a.Listen(addrOf(l))
 	if err != nil {
-		t.Fatalf("listen again: %v", err)
+		t.Fatalf("Listen on a closed listener's address failed: %v", err)
 	}
 	again.Close()
 	if _, err := again.Accept(); !errors.Is(err, net.ErrClosed) {
@@ -385,11 +385,11 @@ func TestCrashClosesTheHostsSockets(t *testing.T) {
 		}
 		wantRead(t, read, "last words")
 		if _, err := read.Read(make([]byte, 1)); err != io.EOF {
-			t.Errorf("peer read: %v, want EOF", err)
+			t.Errorf("Read at the other end after the crash = %v, want EOF", err)
 		}
 		wantElapsed(t, start, 3*ms)
 		if _, err := unread.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
-			t.Errorf("peer of a stream with unread bytes: %v, want ECONNRESET", err)
+			t.Errorf("Read after the other end crashed with unread bytes = %v, want ECONNRESET", err)
 		}
 		wantElapsed(t, start, 3*ms)
 
@@ -403,12 +403,12 @@ func TestCrashClosesTheHostsSockets(t *testing.T) {
 		b.Restart()
 		l2, err := b.Listen(addr)
 		if err != nil {
-			t.Fatalf("listen after restart: %v", err)
+			t.Fatalf("Listen failed after the restart: %v", err)
 		}
 		defer l2.Close()
 		c, err := a.Dial(t.Context(), addr)
 		if err != nil {
-			t.Fatalf("dial after restart: %v", err)
+			t.Fatalf("Dial failed after the restart: %v", err)
 		}
 		c.Close()
 	})
@@ -453,7 +453,7 @@ func TestStreamAcrossAPartitionRetriesThenTimesOut(t *testing.T) {
 		start = time.Now()
 		write(t, c, "lost")
 		if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ETIMEDOUT) {
-			t.Errorf("after all retries: %v, want ETIMEDOUT", err)
+			t.Errorf("Read across a lasting partition = %v, want ETIMEDOUT", err)
 		}
 		if got := time.Since(start); got < 13*time.Minute || got > 16*time.Minute {
 			t.Errorf("the stream timed out after %v, want about 15 minutes as on Linux", got)
@@ -591,11 +591,11 @@ func TestPauseBlocksIOUntilResume(t *testing.T) {
 		send(t, pa, pb, "hello")
 		c, err := a.Dial(t.Context(), addrOf(l))
 		if err != nil {
-			t.Fatalf("dial a stopped process: %v", err)
+			t.Fatalf("Dial to a paused process failed: %v", err)
 		}
 		defer c.Close()
 		if s := received(pa, 4*time.Second-2*ms); len(s) > 0 {
-			t.Errorf("a stopped process sent %q", s)
+			t.Errorf("a paused process sent %q, want nothing", s)
 		}
 		if len(got) > 0 {
 			t.Errorf("a paused process completed the operations %v, want none", got)

@@ -467,7 +467,7 @@ func scanImports(t *testing.T, root string) (edges []importEdge, dirs []string) 
 		return nil
 	})
 	if err != nil {
-		t.Fatalf("read the imports: %v", err)
+		t.Fatalf("reading the imports failed: %v", err)
 	}
 	return edges, dirs
 }

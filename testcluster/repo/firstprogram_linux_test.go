@@ -80,6 +80,6 @@ func checkTasks(t *testing.T, output string) {
 	}
 	fmt.Println("first picks of the Go program:", firstPicks)
 	if len(firstPicks) != len(hostNames) {
-		t.Errorf("the runs began with %v, want each host", firstPicks)
+		t.Errorf("first picks per host = %v, want every host picked first at least once", firstPicks)
 	}
 }

@@ -26,7 +26,7 @@ func shell(t *testing.T, dir string, env []string, line string) string {
 	cmd.Env = append(os.Environ(), env...)
 	out, err := cmd.CombinedOutput()
 	if err != nil {
-		t.Fatalf("%s: %v\n%s", line, err, out)
+		t.Fatalf("running %s failed: %v\n%s", line, err, out)
 	}
 	return strings.TrimSpace(string(out))
 }

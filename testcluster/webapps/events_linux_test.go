@@ -123,7 +123,7 @@ func (s *site) measure(e event, due time.Time) []*request {
 		changed := s.awaitLeader(svc) != before
 		want := e.endsLeader && svc == e.service
 		if changed != want {
-			s.Errorf("%s: the leader of %s changed: %t, want %t", name, svc.name, changed, want)
+			s.Errorf("after the event %s: leader of the service %s changed = %t, want %t", name, svc.name, changed, want)
 		}
 	}
 	return l.requests

@@ -143,7 +143,7 @@ func (h *host) run(prefix string) string {
 	line := readmeLine(h.w.TB, h.dir, prefix)
 	output, err := h.shell(line).CombinedOutput()
 	if err != nil {
-		h.w.Fatalf("%s: %v\n%s", line, err, output)
+		h.w.Fatalf("the README's command %s failed: %v\n%s", line, err, output)
 	}
 	return string(output)
 }

@@ -102,7 +102,7 @@ func TestAgentLogsToTheJournal(t *testing.T) {
 			}
 			for line := range strings.Lines(string(got)) {
 				if name == "json" && !json.Valid([]byte(line[len("<4>"):])) {
-					t.Errorf("not JSON: %s", line)
+					t.Errorf("the journal line is not valid JSON after its priority prefix: %s", line)
 				}
 			}
 		})

@@ -48,12 +48,12 @@ func TestSecondSignalExitsImmediately(t *testing.T) {
 		err := lifecycle.Stop(t.Context(), stop, sigs, out)
 		var ec *exit.Error
 		if d := time.Since(start); !errors.As(err, &ec) || ec.Code != 143 || d != time.Second {
-			t.Errorf("Stop = %v after %v, want 143 after 1s", err, d)
+			t.Errorf("Stop with a second SIGTERM = %v after %v, want exit status 143 after 1s", err, d)
 		}
 		done := make(slowStopper)
 		close(done)
 		if err := lifecycle.Stop(t.Context(), done, make(chan os.Signal), out); err != nil {
-			t.Errorf("Stop = %v, want a clean end", err)
+			t.Errorf("Stop without a second signal = %v, want nil", err)
 		}
 	})
 }
@@ -146,7 +146,7 @@ func TestStatusTruncatesLongLists(t *testing.T) {
 		lines := strings.Count(out, "\n")
 		more := strings.Count(out, "and 240 more; -o wide lists all")
 		if lines > c.most || more != c.more || said != "" {
-			t.Errorf("%s: %d lines with %d truncated lists, want at most %d lines and %d lists; stderr: %s", c.format, lines, more, c.most, c.more, said)
+			t.Errorf("peer status -o %s printed %d lines with %d truncated lists, want at most %d lines, %d truncated lists and no stderr; stderr: %s", c.format, lines, more, c.most, c.more, said)
 		}
 	}
 	const want = "n0, n1, n2, n3, n4, n5, n6, n7, n8, n9 and 240 more; -o json lists all"

@@ -52,7 +52,7 @@ func TestHealthWorksWithTheAgentsTLSVariables(t *testing.T) {
 	})
 	env := []string{"PEER_HTTP_ADDR=" + a.HTTPAddr(), "PEER_HTTP_SOCKET=" + a.Socket(), "PEER_HTTP_TLS_CERT_FILE=" + cert, "PEER_HTTP_TLS_KEY_FILE=" + key}
 	if code, out, said := runInProcess(t, env, "health"); code != 0 {
-		t.Errorf("exit status %d, want 0: %s%s", code, out, said)
+		t.Errorf("peer health: exit status %d, want 0: %s%s", code, out, said)
 	}
 	for _, addr := range []string{"db2:7980", "192.0.2.200:7980"} { // remote hosts must not use the local socket
 		l := &locate.Locator{Environ: append(env, "PEER_HTTP_ADDR="+addr)}
@@ -76,7 +76,7 @@ func TestReloadWorksWithATokenFileVariable(t *testing.T) {
 	})
 	putFile(t, dir, "token", "new-new-new-new-new-new-new-new-new\n")
 	if code, out, said := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr(), "PEER_HTTP_SOCKET=" + a.Socket(), "PEER_HTTP_TOKEN_FILE=" + token}, "reload"); code != 0 {
-		t.Errorf("exit status %d, want 0: %s%s", code, out, said)
+		t.Errorf("peer reload: exit status %d, want 0: %s%s", code, out, said)
 	}
 }
 
@@ -85,13 +85,13 @@ func TestEmptyAddrIsAUsageError(t *testing.T) {
 	a := startAgent(t, "a", nil)
 	code, out, _ := runInProcess(t, []string{"PEER_HTTP_SOCKET=" + a.Socket()}, "drain", "--addr", "")
 	if code != exit.Usage {
-		t.Errorf("exit status %d, want 64: %s", code, out)
+		t.Errorf("peer drain with an empty --addr: exit status %d, want 64: %s", code, out)
 	}
 }
 
 func TestRepeatedTagKeyIsAUsageError(t *testing.T) {
 	if code, _, said := runInProcess(t, nil, "event", "--addr", freeAddr(), "--tag", "role=web", "--tag", "role=db", "x"); code != exit.Usage {
-		t.Errorf("exit status %d, want 64: %s", code, said)
+		t.Errorf("peer event: exit status %d, want 64: %s", code, said)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestWatchLockReadsSettingsFromAPipe(t *testing.T) {
 	p.Env = append(p.Env, "PEER_HTTP_ADDR=")
 	p.Stdin = strings.NewReader("http: {socket: " + a.Socket() + "}\nredis: {url: \"redis://" + r.Addr() + "\"}\n")
 	if code := p.run(); code != 0 {
-		t.Errorf("exit status %d, want 0: %s", code, &p.errOut)
+		t.Errorf("peer watch: exit status %d, want 0: %s", code, &p.errOut)
 	}
 }
 
@@ -130,7 +130,7 @@ func TestRTTTemplateListsOnlyOtherMembers(t *testing.T) {
 		return out == "b\n"
 	})
 	if _, out, _ := runInProcess(t, nil, "rtt", "--addr", a.HTTPAddr(), "-o", "template={{.name}}"); out != "b\n" {
-		t.Errorf("peer rtt printed %q, want only b", out)
+		t.Errorf("peer rtt printed %q, want only the other member, \"b\"", out)
 	}
 }
 

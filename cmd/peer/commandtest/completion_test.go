@@ -22,7 +22,7 @@ func inShell(t *testing.T, shell string, args ...string) []string {
 	cmd.Env = append(os.Environ(), "PEER_HTTP_ADDR="+freeAddr(), "PEER_CONFIG="+emptyFile(t), "HOME="+t.TempDir())
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s %v: %v", shell, args, err)
+		t.Fatalf("running the completion script with %s %v failed: %v", shell, args, err)
 	}
 	return strings.Split(strings.TrimSpace(string(out)), "\n")
 }
@@ -34,7 +34,7 @@ func expectLine(t *testing.T, lines []string, want string) {
 			return
 		}
 	}
-	t.Errorf("no line begins with %q in %q", want, lines)
+	t.Errorf("no completion begins with %q; completions: %q", want, lines)
 }
 
 func TestZshCompletion(t *testing.T) {

@@ -30,7 +30,7 @@ func TestCommandsWarnIfTheAgentCannotPersistAChange(t *testing.T) {
 			code, _, stderr := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, strings.Fields(command)...)
 			hasNote := strings.Contains(stderr, "agent restarts") && strings.Contains(stderr, "data_dir")
 			if code != 0 || hasNote != test.wantNote {
-				t.Errorf("%s: peer %s: exit %d, stderr %q; want a note: %v", test.name, command, code, stderr, test.wantNote)
+				t.Errorf("%s: peer %s: exit status %d, stderr %q; want status 0 and data_dir warning printed = %v", test.name, command, code, stderr, test.wantNote)
 			}
 		}
 	}

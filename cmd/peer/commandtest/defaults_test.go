@@ -35,7 +35,7 @@ func TestLockGracePeriodDefaultsTo5Seconds(t *testing.T) {
 	p := peerLock(t, testredis.StartAny(t), "demo", "--", "sh", "-c", `trap '' TERM; sleep 600 & exit 0`)
 	start := time.Now()
 	if code := p.run(); code != 0 {
-		t.Fatalf("exit status %d, want 0: %s", code, &p.errOut)
+		t.Fatalf("peer lock: exit status %d, want 0: %s", code, &p.errOut)
 	}
 	if took := time.Since(start); took < 5*time.Second {
 		t.Errorf("the child was killed after %v, want a grace of 5s", took)

@@ -66,7 +66,7 @@ func TestDockerfileIsValid(t *testing.T) {
 		return cmd.ProcessState.ExitCode(), out
 	}
 	if code, out := run(slices.Concat(command(`ENTRYPOINT (.*)`), command(`CMD (.*)`), []string{"--help"})...); code != 0 {
-		t.Errorf("the command exited with %d, want 0: %s", code, out)
+		t.Errorf("the Dockerfile's ENTRYPOINT and CMD with --help exited with %d, want 0: %s", code, out)
 	}
 	if code, out := run(command(`HEALTHCHECK .* CMD (.*)`)...); code != 1 {
 		t.Errorf("without an agent the health check exited with %d, want 1 as Docker requires: %s", code, out)
@@ -86,7 +86,7 @@ func TestDockerignoreExcludesIgnoredFilesButNoTrackedFiles(t *testing.T) {
 		testenv.Unavailable(t, "history", "git ls-files: "+err.Error())
 	}
 	if len(out) > 0 {
-		t.Errorf(".dockerignore leaves out %s", strings.Fields(string(out)))
+		t.Errorf(".dockerignore excludes the tracked file %s", strings.Fields(string(out)))
 	}
 }
 

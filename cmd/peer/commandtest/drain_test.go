@@ -30,7 +30,7 @@ func TestDrainWaitsForCommand(t *testing.T) {
 	testenv.Eventually(t, "COMMAND has got TERM", exists("stopping"))
 	code, _, said := runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1ms")
 	if code != 75 || !strings.Contains(said, "still running on a: work") {
-		t.Errorf("peer drain while COMMAND stops: exit status %d, want 75 and what is still running: %s", code, said)
+		t.Errorf("peer drain while COMMAND stops: exit status %d, want 75 and a list of the jobs still running: %s", code, said)
 	}
 	if err := os.WriteFile(filepath.Join(e.dir, "stop"), nil, 0o600); err != nil {
 		t.Fatal(err)

@@ -175,7 +175,7 @@ func TestFailingCheckDoesNotStopCommandIfFailoverIsOff(t *testing.T) {
 	health.hung.Store(0)
 	testenv.Eventually(t, "it tells the recovery", a.stderrContains("its check passes again"))
 	if !isRunning(leader.pid) {
-		t.Error("COMMAND was stopped")
+		t.Error("COMMAND was stopped, want it to keep running while failover is off")
 	}
 }
 

@@ -99,6 +99,6 @@ func TestElectUnsetsWatchdogPIDSoCommandCanPingSystemd(t *testing.T) {
 	p := peerLock(t, testredis.StartAny(t), "job", "--", "sh", "-c", `echo "${WATCHDOG_PID-unset} $WATCHDOG_USEC"`)
 	runInFakeUnit(t, p)
 	if code := p.run(); code != 0 || p.out.String() != "unset 200000\n" {
-		t.Errorf("exit code %d, output %q, want 0 and \"unset 200000\"", code, p.out.String())
+		t.Errorf("peer lock: exit status %d, output %q, want 0 and \"unset 200000\"", code, p.out.String())
 	}
 }

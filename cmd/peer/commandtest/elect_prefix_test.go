@@ -26,7 +26,7 @@ func TestPrefixOutputWorksAfterAStandbyIsElected(t *testing.T) {
 			e.awaitStandbys(1)
 			_ = held.Release(t.Context())
 			if code := p.code(); code != 3 {
-				t.Errorf("exit status %d, want 3", code)
+				t.Errorf("peer elect: exit status %d, want 3", code)
 			}
 			var want strings.Builder
 			for i := range 30000 {

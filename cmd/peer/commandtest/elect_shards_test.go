@@ -132,7 +132,7 @@ func TestElectRebalancesShardsWithOneWorkerPerShard(t *testing.T) {
 			}
 		}
 		if n != 0 {
-			t.Errorf("%s: the number of shard moves is off by %d", what, -n)
+			t.Errorf("%s: actual minus expected shard moves = %d, want 0", what, -n)
 		}
 	}
 	all := map[string]int{"a": 2, "b": 2, "c": 2}
@@ -143,7 +143,7 @@ func TestElectRebalancesShardsWithOneWorkerPerShard(t *testing.T) {
 		t.Errorf("the owner of a key is at %q, want %s", got, want)
 	}
 	if p := e.startCandidate("c", "--shards=5"); p.code() != exit.Config || !p.stderrContains("5 here, 6 on")() {
-		t.Errorf("another number of shards: exit status %d, want 78 and both counts: %s", p.code(), &p.errOut)
+		t.Errorf("peer elect with a conflicting --shards: exit status %d, want 78 and both counts: %s", p.code(), &p.errOut)
 	}
 	e.runPeer("b", "drain")
 	moves("drain", 2, map[string]int{"a": 3, "c": 3})
@@ -173,7 +173,7 @@ func TestElectRebalancesShardsWithOneWorkerPerShard(t *testing.T) {
 	moves("stop", 3, map[string]int{"a": 6})
 	_ = a.Process.Signal(syscall.SIGINT)
 	if b.code() != 128+15 || a.code() != 128+2 || isRunning(terms[0].pid) {
-		t.Errorf("b and a exited with %d and %d, worker running = %v, want 143, 130 and false", b.code(), a.code(), isRunning(terms[0].pid))
+		t.Errorf("candidates \"b\" and \"a\" exited with %d and %d (want 143 and 130); worker running = %v (want false)", b.code(), a.code(), isRunning(terms[0].pid))
 	}
 }
 
@@ -258,7 +258,7 @@ func TestShardWorkersSurviveAnAgentRename(t *testing.T) {
 				return len(holds) == 1 && holds[0].Node == "new"
 			})
 			if !isRunning(before[0].pid) || !isRunning(before[1].pid) {
-				t.Error("a worker was stopped")
+				t.Error("a shard worker was stopped, want it to survive the agent's rename")
 			}
 		})
 	}

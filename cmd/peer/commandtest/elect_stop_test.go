@@ -188,20 +188,20 @@ func TestStopTimeoutSetsHowLongCommandHasToExit(t *testing.T) {
 		time.Sleep(3200 * time.Millisecond) // outlast the current lease
 		touch(t, d.path+".end")
 		if p.code() != 7 || len(d.lines()) != 2 {
-			t.Errorf("exit status %d and COMMAND's log %v, want 7 and exactly one TERM: %s", p.code(), d.lines(), &p.errOut)
+			t.Errorf("peer elect: exit status %d and COMMAND's log %v, want 7 and exactly one TERM: %s", p.code(), d.lines(), &p.errOut)
 		}
 	})
 	t.Run("ends with KILL", func(t *testing.T) {
 		p, _, _ := stopping(t, "--stop-timeout=2s")
 		if p.code() != 128+9 || !p.stderrContains("COMMAND was killed: it had not ended 2s after TERM; --stop-timeout")() {
-			t.Errorf("exit status %d, want 137 and a hint at --stop-timeout: %s", p.code(), &p.errOut)
+			t.Errorf("peer elect: exit status %d, want 137 and a hint at --stop-timeout: %s", p.code(), &p.errOut)
 		}
 	})
 	t.Run("ends with the lock", func(t *testing.T) {
 		p, r, _ := stopping(t, "--ttl=3s", "--stop-timeout=1h")
 		r.Cut()
 		if p.code() != exit.LockLost || !p.stderrContains("COMMAND was killed")() {
-			t.Errorf("exit status %d, want 76 and a note that COMMAND was killed: %s", p.code(), &p.errOut)
+			t.Errorf("peer elect: exit status %d, want 76 and a note that COMMAND was killed: %s", p.code(), &p.errOut)
 		}
 	})
 }
@@ -239,7 +239,7 @@ func TestElectIsNotStalledByBlockedStderr(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := p.code(); got != exit.LockLost {
-		t.Errorf("exit status %d, want %d", got, exit.LockLost)
+		t.Errorf("peer elect: exit status %d, want %d", got, exit.LockLost)
 	}
 }
 
@@ -273,6 +273,6 @@ func TestElectRetriesAMissingCommand(t *testing.T) {
 	testenv.Eventually(t, "it retries", p.stderrContains("no such file or directory; retrying in"))
 	install("/bin/sh")
 	if p.code() != 0 || strings.Join(d.lines(), "") != "1" {
-		t.Errorf("exit status %d after the runs %v, want 0 after one run: %s", p.code(), d.lines(), &p.errOut)
+		t.Errorf("peer elect: exit status %d after the runs %v, want 0 after one run: %s", p.code(), d.lines(), &p.errOut)
 	}
 }

@@ -133,7 +133,7 @@ func TestElectCampaignsAgainAfterAFailure(t *testing.T) {
 	d := newLineLog(t)
 	p := peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $PEER_LOCK_FENCE >>"$0"; test $(wc -l <"$0") = 3 || exit 4`, d.path)
 	if got := p.run(); got != 0 {
-		t.Errorf("exit status %d, want 0: %s", got, &p.errOut)
+		t.Errorf("peer elect: exit status %d, want 0: %s", got, &p.errOut)
 	}
 	if n := len(d.lines()); n != 3 || d.awaitFence(1) >= d.awaitFence(3) {
 		t.Errorf("recorded fences = %v, want 3 of them", d.lines())
@@ -232,7 +232,7 @@ func TestElectRetriesARejectedPassword(t *testing.T) {
 	testenv.Eventually(t, "peer reports the refusal", func() bool { return strings.Contains(text(), "retrying in") })
 	write("new")
 	if got := p.code(); got != 0 {
-		t.Errorf("exit status %d, want 0: %s", got, text())
+		t.Errorf("peer elect: exit status %d, want 0: %s", got, text())
 	}
 }
 

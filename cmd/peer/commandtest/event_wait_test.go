@@ -59,13 +59,13 @@ func TestEventWaitReportsHandlerOutputAndExitStatus(t *testing.T) {
 		t.Errorf("decoding the output: %v, want one successful answer with the raw output: %s", err, out)
 	}
 	if code, out, _ := eventWait(t, a, "50ms", "reply", "sleep 1"); code != 2 || out != "a  timed out\n" {
-		t.Errorf("exit status %d, want 2 and a timeout: %q", code, out)
+		t.Errorf("peer event with a slow handler: exit status %d, want 2 and \"timed out\"; stdout: %q", code, out)
 	}
 	if code, out, _ := eventWait(t, a, "1m", "quiet", "kill -9 "+strconv.Itoa(quiet.Process.Pid)+"; sleep 60"); code != 2 || out != "a  no handler  a handler has stopped or skipped the event\n" {
-		t.Errorf("exit status %d, want 2 and \"no handler\": %q", code, out)
+		t.Errorf("peer event: exit status %d, want 2 and \"no handler\": %q", code, out)
 	}
 	if code, _, said := eventWait(t, a, "0", "reply"); code != 64 || !strings.Contains(said, "more than 0") {
-		t.Errorf("exit status %d, want 64 and the reason: %s", code, said)
+		t.Errorf("peer event: exit status %d, want 64 and the reason: %s", code, said)
 	}
 }
 
@@ -82,6 +82,6 @@ func TestEventWaitShowsOutputOfLockingHandlers(t *testing.T) {
 	}
 	awaitSubscribers(t, a, 2)
 	if code, out, said := eventWait(t, a, "1m", "roll"); code != 0 || out != "a  exit 0\n    alone\n    alone\n" {
-		t.Errorf("exit status %d, want 0 and the output of both handlers: %q %s", code, out, said)
+		t.Errorf("peer event: exit status %d, want 0 and the output of both handlers: %q %s", code, out, said)
 	}
 }

@@ -33,7 +33,7 @@ func (m *consumerDB) send(n int) {
 	cmd := exec.Command(m.python, consumerScript, m.path, "send")
 	cmd.Stdin = strings.NewReader(lines.String())
 	if out, err := cmd.CombinedOutput(); err != nil {
-		m.Fatalf("send: %v: %s", err, out)
+		m.Fatalf("the example's send command failed: %v: %s", err, out)
 	}
 }
 

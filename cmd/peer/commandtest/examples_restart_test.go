@@ -64,7 +64,7 @@ func TestRollingRestartStopsAtACrashingVersion(t *testing.T) {
 	testenv.Eventually(t, "the new version has crashed twice, or spread", func() bool { return requests.Load() >= 6 || len(restarted.lines()) > 1 })
 	hosts := restarted.lines()
 	if len(hosts) != 1 {
-		t.Fatalf("restarted %v, want one host", hosts)
+		t.Fatalf("restarted hosts = %v, want exactly one", hosts)
 	}
 	if n := inRotation(hosts[0]); n != 1 {
 		t.Errorf("%d instances are in rotation, want only the old version", n)

@@ -564,7 +564,7 @@ func TestExamplePrometheusDiscoversItsTargets(t *testing.T) {
 	awaitTargets(t, addr, "peer a passing", "peer b passing")
 	// The changes in b's health must not have created new time series.
 	if n := countSeries(addr, `count_over_time(up{service="web"}[1h])`); n != 2 {
-		t.Errorf("%d time series for two instances, want 2", n)
+		t.Errorf("Prometheus has %d time series for two instances, want 2", n)
 	}
 }
 

@@ -39,10 +39,10 @@ func (e *electionCluster) handover(host string, args ...string) *process {
 func (e *electionCluster) assertRefused(p *process, reason string, leader term) {
 	e.Helper()
 	if code := p.run(); code != exit.Negative || !p.stderrContains(reason)() || p.out.Len() > 0 {
-		e.Errorf("%v: exit status %d, want exit.Negative and only the reason: %s%s", p.Args, code, &p.out, &p.errOut)
+		e.Errorf("%v: exit status %d, want exit.Negative, the reason on stderr and no stdout; output: %s%s", p.Args, code, &p.out, &p.errOut)
 	}
 	if leader.pid != 0 && !isRunning(leader.pid) {
-		e.Errorf("%v has stopped the leader", p.Args)
+		e.Errorf("the rejected command %v stopped the leader, want the leader still running", p.Args)
 	}
 }
 
@@ -139,13 +139,13 @@ func TestHandoverWithdrawsItsRequestOnTimeoutOrInterrupt(t *testing.T) {
 	e.awaitStandbys(1)
 	a.suspend()
 	if p := e.handover("", "work", "--wait=200ms"); p.run() != exit.Timeout || !p.stderrContains("timed out after 200ms")() || requested() {
-		t.Errorf("after --wait: exit status %d, still requested = %v, want 75 and false: %s", p.code(), requested(), &p.errOut)
+		t.Errorf("peer handover after --wait expired: exit status %d (want 75), request still pending = %v (want false); stderr: %s", p.code(), requested(), &p.errOut)
 	}
 	p := e.handover("", "work").start()
 	testenv.Eventually(t, "the request is posted", requested)
 	_ = p.Process.Signal(syscall.SIGINT)
 	if p.code() != exit.Signal+int(syscall.SIGINT) || requested() {
-		t.Errorf("after INT: exit status %d, still requested = %v, want 130 and false: %s", p.code(), requested(), &p.errOut)
+		t.Errorf("peer handover after SIGINT: exit status %d (want 130), request still pending = %v (want false); stderr: %s", p.code(), requested(), &p.errOut)
 	}
 }
 

@@ -43,7 +43,7 @@ func TestHelpIsPinned(t *testing.T) {
 		checkPinned(t, filepath.Join("testdata/help", name+".txt"), help)
 	}
 	if files, err := os.ReadDir("testdata/help"); err != nil || len(files) != len(pages) {
-		t.Errorf("testdata/help has %d files for %d pages, %v", len(files), len(pages), err)
+		t.Errorf("testdata/help has %d files, want one for each of %d help pages (error: %v)", len(files), len(pages), err)
 	}
 }
 
@@ -56,7 +56,7 @@ var markup = regexp.MustCompile(`(?m)^\.[A-Z]+|\\f[BIRP]|\\&|\\\(bu 2|[-\\:\s\x6
 func TestManPagesContainEachCommandsHelpText(t *testing.T) {
 	dir := t.TempDir()
 	if code, _, said := runInProcess(t, nil, "man", dir); code != 0 {
-		t.Fatalf("exit status %d, want 0: %s", code, said)
+		t.Fatalf("peer man: exit status %d, want 0: %s", code, said)
 	}
 	read := func(name string) string {
 		page, err := os.ReadFile(filepath.Join(dir, name))

@@ -30,7 +30,7 @@ func TestDisabledHistoryRecordsAndPrintsNothing(t *testing.T) {
 		}
 		p := peerLock(t, r, "--config", file, name, "--", "true")
 		if code := p.run(); code != 0 || p.errOut.String() != "" {
-			t.Errorf("%s: exit status %d, want 0 and no stderr: %s", name, code, &p.errOut)
+			t.Errorf("peer lock %s: exit status %d, want 0 and no stderr: %s", name, code, &p.errOut)
 		}
 	}
 	runs, _, err := lockClient(t, r).History(t.Context(), lockclient.HistoryQuery{})
@@ -61,7 +61,7 @@ func TestLockSucceedsIfTheAgentHasNoHistory(t *testing.T) {
 
 	p := peerLock(t, nil, "--addr", old.Listener.Addr().String(), "demo", "--", "true")
 	if code := p.run(); code != 0 || p.errOut.String() != "" {
-		t.Errorf("exit status %d, want 0 and no stderr: %s", code, &p.errOut)
+		t.Errorf("peer lock: exit status %d, want 0 and no stderr: %s", code, &p.errOut)
 	}
 	if n := reports.Load(); n < 1 || n > 2 {
 		t.Errorf("the agent received %d history reports, want 1 or 2", n)

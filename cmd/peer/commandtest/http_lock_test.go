@@ -105,7 +105,7 @@ func TestClientsInFourLanguagesShareOneQueue(t *testing.T) {
 	}
 	for i, w := range inspect(t, c, name).Waiters {
 		if want := map[string]string{"python": "lock.py", "node": "lock.mjs", "shell": "lock.sh", "peer": "sh"}[order[i]]; w.Command != want || w.PID != all[i].Process.Pid {
-			t.Errorf("waiter %d is %s %d, want %s %d", i+1, w.Command, w.PID, want, all[i].Process.Pid)
+			t.Errorf("waiter %d has command %s and PID %d, want command %s and PID %d", i+1, w.Command, w.PID, want, all[i].Process.Pid)
 		}
 	}
 	if err := held.Release(context.Background()); err != nil {
@@ -226,10 +226,10 @@ func TestCLIHTTPAndGoShareLockNames(t *testing.T) {
 			continue
 		}
 		if info := inspect(t, direct, name); info.Fence != lease.Fence || info.Holder == nil {
-			t.Errorf("%q in Go: %+v, want fence %d", name, info, lease.Fence)
+			t.Errorf("Inspect(%q) with the Go client = %+v, want a held lock with fence %d", name, info, lease.Fence)
 		}
 		if lease, err = over.Renew(t.Context(), lease); err != nil {
-			t.Errorf("%q: renew over HTTP: %v", name, err)
+			t.Errorf("renewing the lock %q over HTTP failed: %v", name, err)
 		}
 		if l, err := over.Lock(t.Context(), name); err != nil || l.Name != name || l.Holder == nil {
 			t.Errorf("Lock(%q) over HTTP = %+v, %v, want a held lock of that name", name, l, err)

@@ -52,7 +52,7 @@ func TestPID1ReapsOrphansAndExitsOnTERM(t *testing.T) {
 			testenv.Eventually(t, "the orphans are reaped", func() bool { return len(childrenOf(one)) == own })
 			_ = syscall.Kill(one, syscall.SIGTERM)
 			if code := p.code(); code != tt.code {
-				t.Errorf("exit status %d, want %d: %s", code, tt.code, &p.errOut)
+				t.Errorf("peer as PID 1 after SIGTERM: exit status %d, want %d: %s", code, tt.code, &p.errOut)
 			}
 		})
 	}

@@ -97,20 +97,20 @@ func TestLockFallsBackToTheAgentWithoutTheRedisPassword(t *testing.T) {
 	}
 	p := run("lock", "demo", "--", "sh", "-c", `echo $PEER_LOCK_NAME $((PEER_LOCK_FENCE > 0)); exit 7`)
 	if got := p.run(); got != 7 || p.out.String() != "demo 1\n" {
-		t.Errorf("exit status %d, want 7 and \"demo 1\"; stdout %q, stderr: %s", got, &p.out, &p.errOut)
+		t.Errorf("peer lock: exit status %d, want 7 and \"demo 1\"; stdout %q, stderr: %s", got, &p.out, &p.errOut)
 	}
 	// With a different prefix, the agent would take the wrong lock, so the command fails instead.
 	for _, file := range []string{dir + "/peer.yaml", os.DevNull} {
 		p = run("lock", "demo", "--", "true")
 		p.Env = append(p.Env, "PEER_HTTP_ADDR=", "PEER_CONFIG="+file, "PEER_REDIS_PREFIX=other:")
 		if got := p.run(); got != exit.Config {
-			t.Errorf("with another prefix and %s: exit status %d, want 78: %s", file, got, &p.errOut)
+			t.Errorf("peer lock with another Redis prefix and the config file %s: exit status %d, want 78: %s", file, got, &p.errOut)
 		}
 	}
 	p = run("elect", "office", "--", "sh", "-c", "sleep 30").start()
 	testenv.Eventually(t, "the lock is held", func() bool { return inspect(t, c, "office").Holder != nil })
 	if h := inspect(t, c, "office").Holder; h.Via != "agent" || h.PID != p.Process.Pid || h.Command != "sh" {
-		t.Errorf("held by %+v, want process %d by the agent", h, p.Process.Pid)
+		t.Errorf("lock holder = %+v, want PID %d running \"sh\", held through the agent", h, p.Process.Pid)
 	}
 	locks := run("locks", "office")
 	if got := locks.run(); got != 0 || !strings.Contains(locks.out.String(), " agent ") {
@@ -166,7 +166,7 @@ func TestLockUsesTheSameRedisAsTheAgent(t *testing.T) {
 	run := func(env string, args ...string) string {
 		p := command(env, args...)
 		if got := p.run(); got != 0 {
-			t.Errorf("%v: exit status %d, want 0: %s", args, got, &p.errOut)
+			t.Errorf("peer %v: exit status %d, want 0: %s", args, got, &p.errOut)
 		}
 		return p.out.String()
 	}
@@ -187,7 +187,7 @@ func TestLockUsesTheSameRedisAsTheAgent(t *testing.T) {
 	taken := func(want, env string, args ...string) {
 		t.Helper()
 		if got := run(env, append(append([]string{"unlock"}, args...), "--force", "demo")...); !strings.Contains(got, "from "+want) {
-			t.Errorf("unlock %v with %q: got %q, want it taken from %s", args, env, got, want)
+			t.Errorf("peer unlock %v with the environment %q printed %q, want it to name the evicted holder %s", args, env, got, want)
 		}
 	}
 	url := "redis://" + ofFile.Addr()
@@ -359,7 +359,7 @@ func TestLockStaysHeldWhileAnOrphanRuns(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 	defer cancel()
 	if _, err := c.Acquire(ctx, "demo"); err != nil {
-		t.Errorf("Acquire after the orphan exited: %v", err)
+		t.Errorf("Acquire failed after the orphaned process exited: %v", err)
 	}
 }
 
@@ -453,7 +453,7 @@ func TestNestedLockUsesTheSameRedis(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, testredis.Start(t), "outer", "--", "peer", "lock", "inner", "--", "echo", "in")
 	if got := p.run(); got != 0 || p.out.String() != "in\n" {
-		t.Errorf("exit status %d, want 0 and \"in\"; stdout %q, stderr: %s", got, &p.out, &p.errOut)
+		t.Errorf("peer lock: exit status %d, want 0 and \"in\"; stdout %q, stderr: %s", got, &p.out, &p.errOut)
 	}
 }
 
@@ -461,6 +461,6 @@ func TestInvalidLockNameErrorDoesNotSuggestAnAgentUpgrade(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, nil, "--slots", "2", "import\r", "--", "true").viaAgent(startLockAgent(t, testredis.StartAny(t)))
 	if got := p.run(); got != exit.Usage || strings.Contains(p.errOut.String(), "upgrade") {
-		t.Errorf("exit status %d, want 64 and no advice to upgrade: %s", got, &p.errOut)
+		t.Errorf("peer lock: exit status %d, want 64 and no advice to upgrade: %s", got, &p.errOut)
 	}
 }

@@ -48,7 +48,7 @@ func TestLockWarnsButRunsTheJobIfExpectFlagCannotApply(t *testing.T) {
 		code := job.start().code()
 		said := job.errOut.String()
 		if code != 3 || !strings.Contains(said, tt.warning) || (said == "") != (tt.warning == "") {
-			t.Errorf("%+v: exit status %d, want 3 and the case's warning: %s", tt, code, said)
+			t.Errorf("case %+v: peer lock exited with %d, want 3 and the case's warning; stderr: %s", tt, code, said)
 		}
 	}
 }
@@ -93,16 +93,16 @@ func readsAndKeepsADeadline(t *testing.T, release testcluster.Release) {
 	r := testredis.StartAny(t)
 	old := release.Binary(t)
 	if code := peerLock(t, r, "--expect", "26h", "nightly", "--", "true").start().code(); code != 0 {
-		t.Fatalf("exit status %d, want 0", code)
+		t.Fatalf("peer lock --expect: exit status %d, want 0", code)
 	}
 	next := peerLock(t, r, "nightly", "--", "true")
 	next.Path = old
 	if code := next.start().code(); code != 0 {
-		t.Fatalf("exit status %d, want 0: %s", code, next.errOut.String())
+		t.Fatalf("the earlier release's peer lock: exit status %d, want 0: %s", code, next.errOut.String())
 	}
 	out, err := exec.Command(old, "history", "--config", os.DevNull, "--redis", "redis://"+r.Addr(), "nightly").CombinedOutput()
 	if strings.Count(string(out), "exited 0") != 2 {
-		t.Errorf("%s shows %s, %v, want two successful runs", release.Name, out, err)
+		t.Errorf("peer history of release %s printed %s (error: %v), want two successful runs", release.Name, out, err)
 	}
 	runs, _, err := lockClient(t, r).History(t.Context(), lockclient.HistoryQuery{})
 	if len(runs) != 2 || runs[1].Expect != 26*time.Hour || runs[0].KeptExpect != 26*time.Hour || runs[0].Schedule == "" {

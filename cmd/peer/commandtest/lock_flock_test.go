@@ -102,7 +102,7 @@ func TestCommandBehavesTheSameUnderPeerAndFlock(t *testing.T) {
 				p.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // no terminal, as under cron
 				p.run()
 				if strings.TrimSuffix(p.out.String(), "\n") != c.want {
-					t.Errorf("%s: got %q, want %q; it says %s", c.name, &p.out, c.want, &p.errOut)
+					t.Errorf("%s: the script's stdout = %q, want %q; stderr: %s", c.name, &p.out, c.want, &p.errOut)
 				}
 			}
 		})
@@ -127,7 +127,7 @@ func TestCommandInItsOwnGroupGetsSignals(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got := p.code(); got != want || isRunning(child) {
-				t.Errorf("%v: exit status %d, want %d; its child runs: %v; stderr: %s", wrapper, got, want, isRunning(child), &p.errOut)
+				t.Errorf("wrapper %v: peer lock exited with %d (want %d), child running = %v (want false); stderr: %s", wrapper, got, want, isRunning(child), &p.errOut)
 			}
 		}
 	}

@@ -186,7 +186,7 @@ func TestWaiterStartsGuardProcessBeforeItGetsTheLock(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := p.code(); got != 0 {
-			t.Errorf("exit status %d, want 0: %s", got, &p.errOut)
+			t.Errorf("peer lock: exit status %d, want 0: %s", got, &p.errOut)
 		}
 		var fence uint64
 		var parent int
@@ -209,7 +209,7 @@ func TestLockRenewalResumesASuspendedGuardProcess(t *testing.T) {
 	testenv.Eventually(t, "COMMAND runs", func() bool { return len(childrenOf(guard)) == 1 })
 	_ = syscall.Kill(guard, syscall.SIGSTOP) // possibly before peer knows that COMMAND has started
 	if got := p.code(); got != 0 || p.out.String() != "done\n" {
-		t.Errorf("exit status %d, want 0 and \"done\"; stdout %q, stderr: %s", got, &p.out, &p.errOut)
+		t.Errorf("peer lock: exit status %d, want 0 and \"done\"; stdout %q, stderr: %s", got, &p.out, &p.errOut)
 	}
 }
 
@@ -261,7 +261,7 @@ func TestLockReportsAnUnkillableCommand(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := p.code(); got != exit.LockLost || strings.Count(p.errOut.String(), "cannot be stopped") != 1 || !strings.Contains(p.errOut.String(), "ended by itself") {
-		t.Errorf("exit status %d, want 76, one \"cannot be stopped\" and \"ended by itself\": %s", got, &p.errOut)
+		t.Errorf("peer lock: exit status %d, want 76, one \"cannot be stopped\" and \"ended by itself\": %s", got, &p.errOut)
 	}
 }
 

@@ -42,7 +42,7 @@ func TestJobDelayedBeyondAtLeastRunsOnlyWithHistoryEnabled(t *testing.T) {
 			code := p.start().code()
 			runs, _, err := lockClient(t, r).History(t.Context(), lockclient.HistoryQuery{Name: "demo"})
 			if code != tt.code || len(runs) != tt.runs || err != nil {
-				t.Errorf("got exit %d and the runs %+v (%v), want exit %d and %d runs", code, runs, err, tt.code, tt.runs)
+				t.Errorf("peer lock exited with %d and History = %+v (error: %v), want exit status %d and %d runs", code, runs, err, tt.code, tt.runs)
 			}
 		})
 	}

@@ -136,7 +136,7 @@ func TestLocksUsesTheConfiguredPrefix(t *testing.T) {
 	} {
 		p := peer(c.prefix, append([]string{"locks", "-o", "name"}, c.args...)...)
 		if got := p.run(); got != c.code || p.out.String() != c.want {
-			t.Errorf("prefix %q, %v: exit status %d, stdout %q, stderr: %s; want %d and %q", c.prefix, c.args, got, &p.out, &p.errOut, c.code, c.want)
+			t.Errorf("prefix %q: peer locks %v: exit status %d, stdout %q, stderr: %s; want status %d and stdout %q", c.prefix, c.args, got, &p.out, &p.errOut, c.code, c.want)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func TestDirectAndAgentLocksGiveTheSameResult(t *testing.T) {
 				}
 				p := lock("--wait", "0", "demo", "--", "true").realTimeouts()
 				if got := p.run(); got != tt.code || !p.stderrContains(tt.cause)() {
-					t.Errorf("exit status %d, stderr: %swant %d and %q", got, &p.errOut, tt.code, tt.cause)
+					t.Errorf("peer lock --wait 0: exit status %d, stderr: %swant status %d and a message with %q", got, &p.errOut, tt.code, tt.cause)
 				}
 			})
 		})

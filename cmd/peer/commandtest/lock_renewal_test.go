@@ -40,7 +40,7 @@ func TestWaiterExitsOnSignalDuringRedisFaults(t *testing.T) {
 			start := time.Now()
 			_ = p.Process.Signal(syscall.SIGTERM)
 			if got := p.code(); got != 128+int(syscall.SIGTERM) {
-				t.Errorf("exit status %d, want 143: %s", got, &p.errOut)
+				t.Errorf("peer lock: exit status %d, want 143: %s", got, &p.errOut)
 			}
 			// The exit must not wait for a Redis call, which can take 5 s.
 			// TestSignalEndsTheWaitEvenIfRedisHangs in package runner checks the exact timing.

@@ -243,7 +243,7 @@ func TestReleaseWaitsForTheAgentToReturn(t *testing.T) {
 		released := inspect(t, a.locks, "demo").Holder == nil
 		warns := strings.Contains(p.errOut.String(), "it expires within 1m")
 		if code != 7 || released != returns || warns == returns {
-			t.Errorf("agent returns = %v: exit status %d, released = %v, want 7, and a release if it returns or else a warning: %s", returns, code, released, &p.errOut)
+			t.Errorf("agent restarted = %v: peer lock exited with %d, lock released = %v; want status 7, with a release if the agent restarted and an expiry warning if not; stderr: %s", returns, code, released, &p.errOut)
 		}
 	}
 }
@@ -269,7 +269,7 @@ func TestCommandGetsFullGraceIfAgentStaysDown(t *testing.T) {
 				t.Errorf("when the next holder has the lock, COMMAND running = %v and wrote %v, want it to have cleaned up and exited", isRunning(pid), d.lines())
 			}
 			if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), api.ReasonNoAgent) {
-				t.Errorf("exit status %d, want %d: %s", got, exit.LockLost, &p.errOut)
+				t.Errorf("peer lock with its agent down: exit status %d, want %d and the reason: %s", got, exit.LockLost, &p.errOut)
 			}
 		})
 	}
@@ -293,7 +293,7 @@ func TestHolderNoticesForcedReleaseAfterAnAgentRestart(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), "released by force") {
-		t.Errorf("exit status %d, want %d: %s", got, exit.LockLost, &p.errOut)
+		t.Errorf("peer lock after a forced release: exit status %d, want %d and \"released by force\": %s", got, exit.LockLost, &p.errOut)
 	}
 }
 
@@ -318,7 +318,7 @@ func TestLeaseIsResumedByItsUserOnly(t *testing.T) {
 		_, renewErr := other.Renew(t.Context(), lease)
 		for _, err := range []error{renewErr, other.Release(t.Context(), lease)} {
 			if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindLockLost {
-				t.Errorf("Renew or Release by another user %s the owner resumed the lease = %v, want %s", when, err, api.KindLockLost)
+				t.Errorf("%s the owner resumed the lease: another user's Renew or Release = %v, want the error kind %s", when, err, api.KindLockLost)
 			}
 		}
 		if got, err := a.client.Renew(t.Context(), lease); err != nil || got.Fence != lease.Fence {
@@ -359,7 +359,7 @@ func TestLockIsLostIfTheProxyToTheAgentDies(t *testing.T) {
 	job.fences.await(1)
 	kill()
 	if got := p.code(); got != exit.LockLost {
-		t.Errorf("exit status %d, want %d: %s", got, exit.LockLost, &p.errOut)
+		t.Errorf("peer lock after its proxy died: exit status %d, want %d: %s", got, exit.LockLost, &p.errOut)
 	}
 }
 
@@ -398,7 +398,7 @@ func TestShardsOutliveRestartsOfTheAgent(t *testing.T) {
 	p.code()
 	for _, name := range names[:2] { // skip the roster, which a slow host may leave to expire
 		if holder := inspect(t, a.locks, name).Holder; holder != nil {
-			t.Errorf("%s is held by %v after the candidate's end: %s", name, holder, &p.errOut)
+			t.Errorf("lock %s is held by %v after the candidate exited, want it released; stderr: %s", name, holder, &p.errOut)
 		}
 	}
 }
@@ -431,7 +431,7 @@ func TestExampleHTTPClientsKeepLocksAcrossAgentRestarts(t *testing.T) {
 			t.Errorf("%s: exit status %d, want 7: %s", name, got, &p.errOut)
 		}
 		if info := inspect(t, a.locks, name); info.Holder != nil || info.Fence != jobs[name].fences.awaitFence(1) {
-			t.Errorf("%s: got %+v, want it released, with the fence %v", name, info, jobs[name].fences.lines())
+			t.Errorf("Inspect(%s) = %+v, want a released lock with the job's fence %v", name, info, jobs[name].fences.lines())
 		}
 	}
 }

@@ -195,7 +195,7 @@ func TestLockPassesStdinArgumentsAndEnvironmentToCommand(t *testing.T) {
 		p.Env = append(p.Env, "PEER_REDIS_PASSWORD=secret", "PEER_HTTP_TOKEN=secret", "PEER_REDIS_PASSWORD_FILE=", "MY_PASSWORD=mine", "PEER_LOCK_FENCE=old")
 		p.Stdin = strings.NewReader("from stdin\n")
 		if code := p.run(); code != 0 {
-			t.Fatalf("exit status %d, want 0: %s", code, &p.errOut)
+			t.Fatalf("peer lock: exit status %d, want 0: %s", code, &p.errOut)
 		}
 		lines := strings.Split(p.out.String(), "\n")
 		if lines[0] != "from stdin" || lines[1] != "demo" {
@@ -269,7 +269,7 @@ func TestLockReadsThePasswordFromAPipe(t *testing.T) {
 	p.ExtraFiles = []*os.File{in}
 	p.Env = append(p.Env, "PEER_REDIS_PASSWORD_FILE=/dev/fd/3")
 	if got := p.run(); got != 0 {
-		t.Errorf("exit status %d, want 0: %s", got, &p.errOut)
+		t.Errorf("peer lock: exit status %d, want 0: %s", got, &p.errOut)
 	}
 }
 
@@ -303,7 +303,7 @@ func TestLockTimeoutDoesNotRunCommand(t *testing.T) {
 			asExpected = namesHolder && strings.Count(s, "\n") == 1
 		}
 		if !asExpected {
-			t.Errorf("%v: unexpected stderr %q", c.flags, s)
+			t.Errorf("peer lock %v on a held lock printed unexpected stderr: %q", c.flags, s)
 		}
 		if d := time.Since(start); d > 12*time.Second {
 			t.Errorf("%v: took %v, want at most 12s", c.flags, d)
@@ -327,31 +327,31 @@ func TestLockExitStatusForRedisErrors(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, nil, "demo", "--", "true")
 	if got := p.run(); got != 69 || !strings.Contains(p.errOut.String(), "no Redis is configured") {
-		t.Errorf("no setting: exit status %d, want 69 and the reason: %s", got, &p.errOut)
+		t.Errorf("peer lock with no Redis configured: exit status %d, want 69 and the reason: %s", got, &p.errOut)
 	}
 	p = peerLock(t, nil, "--redis", "redis://"+freeAddr(), "demo", "--", "true")
 	if got := p.run(); got != 69 || !strings.Contains(p.errOut.String(), "refused") {
-		t.Errorf("refused: exit status %d, want 69 and the reason: %s", got, &p.errOut)
+		t.Errorf("peer lock when Redis refuses connections: exit status %d, want 69 and the reason: %s", got, &p.errOut)
 	}
 	p = peerLock(t, nil, "demo", "--", "true")
 	p.Env = append(p.Env, "PEER_REDIS_URL=bad://x")
 	if got := p.run(); got != 78 {
-		t.Errorf("bad URL: exit status %d, want 78: %s", got, &p.errOut)
+		t.Errorf("peer lock with an invalid Redis URL: exit status %d, want 78: %s", got, &p.errOut)
 	}
 	r := testredis.Start(t, "--requirepass", "secret")
 	p = peerLock(t, r, "demo", "--", "true")
 	if got := p.run(); got != 77 || !strings.Contains(p.errOut.String(), "password") {
-		t.Errorf("no password: exit status %d, want 77 and the reason: %s", got, &p.errOut)
+		t.Errorf("peer lock without the Redis password: exit status %d, want 77 and the reason: %s", got, &p.errOut)
 	}
 	p = peerLock(t, nil, "demo", "--", "true")
 	p.Env = append(p.Env, "PEER_REDIS_URL=redis://:wrong@"+r.Addr())
 	if got := p.run(); got != 77 || strings.Contains(p.errOut.String(), "wrong@") {
-		t.Errorf("wrong password: exit status %d, want 77 and the password hidden: %s", got, &p.errOut)
+		t.Errorf("peer lock with a wrong Redis password: exit status %d, want 77 and the password hidden: %s", got, &p.errOut)
 	}
 	p = peerLock(t, nil, "demo", "--", "true")
 	p.Env = append(p.Env, "PEER_REDIS_URL=redis://:secret@"+r.Addr())
 	if got := p.run(); got != 0 {
-		t.Errorf("right password: exit status %d, want 0: %s", got, &p.errOut)
+		t.Errorf("peer lock with the correct Redis password: exit status %d, want 0: %s", got, &p.errOut)
 	}
 }
 
@@ -406,12 +406,12 @@ func TestLockWaitsForReplicas(t *testing.T) {
 	ran := filepath.Join(t.TempDir(), "ran")
 	p := peerLock(t, r, "--wait-replicas", "1", "--ttl", "4s", "demo", "--", "touch", ran)
 	if got := p.run(); got != exit.Unavailable || !strings.Contains(p.errOut.String(), "demo was released again: lock not replicated: 0 of 1 replicas") {
-		t.Errorf("exit status %d, want 69 and the reason: %s", got, &p.errOut)
+		t.Errorf("peer lock: exit status %d, want 69 and the reason: %s", got, &p.errOut)
 	}
 	p = peerLock(t, r, "demo", "--", "touch", ran)
 	p.Env = append(p.Env, "PEER_REDIS_WAIT_REPLICAS=-1")
 	if got := p.run(); got != exit.Config {
-		t.Errorf("a negative number: exit status %d, want 78: %s", got, &p.errOut)
+		t.Errorf("peer lock with PEER_REDIS_WAIT_REPLICAS=-1: exit status %d, want 78: %s", got, &p.errOut)
 	}
 	if _, err := os.Stat(ran); err == nil {
 		t.Error("COMMAND ran without the lock")
@@ -489,7 +489,7 @@ func TestLockIgnoredSignalStaysIgnored(t *testing.T) {
 	p.Path, _ = exec.LookPath("sh")
 	p.Args = []string{"sh", "-c", `trap '' HUP; exec peer lock demo -- sh -c 'grep SigIgn /proc/$$/status'`}
 	if got := p.run(); got != 0 {
-		t.Fatalf("exit status %d, want 0: %s", got, &p.errOut)
+		t.Fatalf("peer lock: exit status %d, want 0: %s", got, &p.errOut)
 	}
 	mask, err := strconv.ParseUint(strings.Fields(p.out.String())[1], 16, 64)
 	if err != nil || mask != 1<<(uint(syscall.SIGHUP)-1) {
@@ -516,7 +516,7 @@ func TestLockContendersRunInOrder(t *testing.T) {
 	}
 	for _, p := range all {
 		if got := p.code(); got != 0 {
-			t.Errorf("exit status %d, want 0: %s", got, &p.errOut)
+			t.Errorf("peer lock: exit status %d, want 0: %s", got, &p.errOut)
 		}
 	}
 	b, _ := os.ReadFile(log)
@@ -654,7 +654,7 @@ func TestCommandIsDeadBeforeTheNextHolderStarts(t *testing.T) {
 				c.heal(p, r)
 			}
 			if got := p.code(); got != c.want {
-				t.Errorf("exit status %d, want %d", got, c.want)
+				t.Errorf("the first holder exited with %d, want %d", got, c.want)
 			}
 			for _, pid := range pids {
 				if isRunning(pid) {
@@ -699,7 +699,7 @@ func TestLockSendsTERMBeforeTheLeaseExpires(t *testing.T) {
 	testenv.Eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	r.Cut()
 	if got := p.code(); got != exit.LockLost {
-		t.Errorf("exit status %d, want %d", got, exit.LockLost)
+		t.Errorf("peer lock after Redis became unreachable: exit status %d, want %d", got, exit.LockLost)
 	}
 	if !fileEquals(t, out, "ready\ntidy\n")() {
 		t.Error("COMMAND did not get TERM in time to clean up")
@@ -722,7 +722,7 @@ func TestLockStopsCommandAfterAForcedRelease(t *testing.T) {
 		t.Errorf("unlock: exit status %d, want 0 and the evicted holder: %s%s", got, &unlock.out, &unlock.errOut)
 	}
 	if got := p.code(); got != exit.LockLost || !strings.Contains(p.errOut.String(), "COMMAND was stopped") {
-		t.Errorf("exit status %d, want 76 and \"COMMAND was stopped\": %s", got, &p.errOut)
+		t.Errorf("peer lock: exit status %d, want 76 and \"COMMAND was stopped\": %s", got, &p.errOut)
 	}
 	if d := time.Since(start); d > 20*time.Second { // the next renewal would take minutes
 		t.Errorf("the holder exited %v after the forced release, want at most 20s", d)
@@ -751,7 +751,7 @@ func TestKnownLockLossShortensTheGracePeriod(t *testing.T) {
 	}
 	start := time.Now()
 	if got := p.code(); got != exit.LockLost { // p.code times out long before the grace period ends
-		t.Errorf("exit status %d, want %d", got, exit.LockLost)
+		t.Errorf("peer lock after losing its lock: exit status %d, want %d", got, exit.LockLost)
 	}
 	checkPromptness(t, "the end of COMMAND", time.Since(start), 5*time.Second)
 }
@@ -805,7 +805,7 @@ func TestLockKeepsItsExitStatusIfStderrIsClosed(t *testing.T) {
 	testenv.Eventually(t, "COMMAND runs", fileEquals(t, out, "ready\n"))
 	r.Cut()
 	if got := p.code(); got != exit.LockLost {
-		t.Errorf("exit status %d, want %d", got, exit.LockLost)
+		t.Errorf("peer lock after losing its lock with stderr closed: exit status %d, want %d", got, exit.LockLost)
 	}
 }
 

@@ -30,6 +30,6 @@ func TestLocksShowsForeignHolder(t *testing.T) {
 	}
 	code, table, said := runInProcess(t, nil, "locks", "--redis", "redis://"+server.Addr(), "orders")
 	if code != 0 || !regexp.MustCompile(`orders +another program  `).MatchString(table) {
-		t.Errorf("exit status %d, want 0 and a row for another program; stderr %q, table:\n%s", code, said, table)
+		t.Errorf("peer locks: exit status %d, want 0 and a row for another program; stderr %q, table:\n%s", code, said, table)
 	}
 }

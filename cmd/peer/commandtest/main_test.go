@@ -57,7 +57,7 @@ func TestMain(m *testing.M) {
 	}
 	dir, err := putOnPath(binary)
 	if err != nil {
-		log.Fatalf("PEER_TEST_BINARY: %v", err)
+		log.Fatalf("putting PEER_TEST_BINARY on the PATH failed: %v", err)
 	}
 	defer os.RemoveAll(dir)
 	testenv.DefaultParallel(10, 10)
@@ -348,7 +348,7 @@ func cmdExamples(ts *testscript.TestScript, _ bool, names []string) {
 				continue // the lock is not held
 			}
 			if err != nil {
-				ts.Fatalf("%s: %s: %v", name, line, err)
+				ts.Fatalf("help for %s: the example %s failed: %v", name, line, err)
 			}
 		}
 		if ran == 0 {
@@ -439,7 +439,7 @@ func TestEveryCommandHasCompleteHelp(t *testing.T) {
 		}
 		page := v.Help()
 		if !strings.Contains(page, "\nExit codes\n") {
-			t.Errorf("%s: no exit codes", path)
+			t.Errorf("the help for %s lists no exit codes", path)
 		}
 		for line := range strings.Lines(page) {
 			if utf8.RuneCountInString(line) > 101 {
@@ -462,7 +462,7 @@ func TestEveryCommandHasCompleteHelp(t *testing.T) {
 			t.Errorf("%s has no Run function", path)
 		}
 		if v.Examples == "" && v.Name != "help" {
-			t.Errorf("%s: no example", path)
+			t.Errorf("the help for %s has no example", path)
 		}
 		for _, code := range v.ExitCodes {
 			if exit.Descriptions[code] == "" {

@@ -115,16 +115,16 @@ func checkShownAnswer(t *testing.T, command, answer string, onLine func(string))
 			return
 		}
 		if !lines.Scan() {
-			t.Fatalf("%s\nends before %s", command, want)
+			t.Fatalf("the output of %s\nends before the documented line %s", command, want)
 		}
 		got := lines.Text()
 		t.Log(got)
 		if withoutVaryingValues(got) != withoutVaryingValues(want) {
-			t.Errorf("%s\n got %s\nwant %s", command, got, want)
+			t.Errorf("the output of %s differs from the manual:\n got %s\nwant %s", command, got, want)
 		}
 		onLine(got)
 	}
 	if lines.Scan() {
-		t.Errorf("%s\nalso prints %s", command, lines.Text())
+		t.Errorf("the output of %s\nhas a line that the manual lacks: %s", command, lines.Text())
 	}
 }

@@ -44,7 +44,7 @@ func TestLockingPageShowsRealOutput(t *testing.T) {
 		got = sessionProgress.ReplaceAllString(got, "")
 		got = sessionPID.ReplaceAllString(got, "${1}4242")
 		if got != want {
-			t.Errorf("%s\n got %q\nwant %q", command, got, want)
+			t.Errorf("the output of %s differs from the manual:\n got %q\nwant %q", command, got, want)
 		}
 	}
 }

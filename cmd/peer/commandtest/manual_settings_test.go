@@ -22,7 +22,7 @@ func TestSettingsPageIsCurrent(t *testing.T) {
 			t.Fatal(err)
 		}
 	} else if list != settingsList() {
-		t.Errorf("the list is outdated: run go test ./cmd/peer/commandtest -run %s -update", t.Name())
+		t.Errorf("the manual's list of settings is outdated: run go test ./cmd/peer/commandtest -run %s -update", t.Name())
 	}
 }
 

@@ -77,7 +77,7 @@ func TestElectSystemdUnitIsValid(t *testing.T) {
 		t.Fatal(err)
 	}
 	if tie := regexp.MustCompile(`(?m)^(Requires|Requisite|BindsTo|PartOf)=.*`).Find(unit); tie != nil {
-		t.Errorf("with %s a restart of the agent may stop the work", tie)
+		t.Errorf("the unit has the dependency %s, so restarting the agent may stop the workers", tie)
 	}
 }
 

@@ -189,7 +189,7 @@ func (f *fleet) within(limit time.Duration, from time.Time, what string, ok func
 	f.Helper()
 	for !ok() {
 		if time.Since(from) > limit {
-			f.Fatalf("not within %v: %s\n%s", limit, what, f.runPeer("c", "status"))
+			f.Fatalf("timed out after %v waiting until %s; peer status:\n%s", limit, what, f.runPeer("c", "status"))
 		}
 		time.Sleep(500 * time.Millisecond)
 	}
@@ -250,7 +250,7 @@ func (f *fleet) awaitAlarm(name string, firstFailure time.Time) {
 func (f *fleet) requireNoAlarm() {
 	f.Helper()
 	if s := f.agents["c"].Status(f.Context()); !s.Verdict.OK || len(s.Expected.Problems) > 0 {
-		f.Fatalf("the status has verdict %+v and expectations %+v, want no problem", s.Verdict, s.Expected)
+		f.Fatalf("Status has Verdict = %+v and Expected = %+v, want a healthy cluster with no problems", s.Verdict, s.Expected)
 	}
 }
 
@@ -374,7 +374,7 @@ func TestRecipesRecoverFromABadRelease(t *testing.T) {
 			f.signalAll(syscall.SIGTERM) // systemctl restart
 			f.awaitAlarm(r.name(), time.Now())
 			if code, _, said := runInProcess(t, nil, "history", "--addr=unix://"+f.agents["c"].Socket(), "--forget", r.name()); code != 0 {
-				t.Fatalf("forget: exit status %d, want 0: %s", code, said)
+				t.Fatalf("peer history --forget: exit status %d, want 0: %s", code, said)
 			}
 			f.requireNoAlarm()
 		})

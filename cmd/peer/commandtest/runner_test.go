@@ -62,11 +62,11 @@ func TestCancellingAJobsContextStopsOnlyThatJob(t *testing.T) {
 				}
 				cancel(errYield)
 				if err := <-ended; !errors.Is(err, errYield) || !fileEquals(t, file, "term\n")() {
-					t.Errorf("%s: got %v, want the cause of the context after TERM", name, err)
+					t.Errorf("cancelled job %s returned %v, want the context's cause, and SIGTERM delivered to its command", name, err)
 				}
 				for end := time.Now().Add(j.TTL / 2); inspect(t, client, name).Holder != nil; time.Sleep(5 * time.Millisecond) {
 					if time.Now().After(end) {
-						t.Fatalf("%s was not released", name)
+						t.Fatalf("the lock of job %s was not released", name)
 					}
 				}
 			})

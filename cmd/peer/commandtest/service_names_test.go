@@ -86,7 +86,7 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 	t.Parallel()
 	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("PEER_TEST_SEED"), "1"), 10, 64)
 	if err != nil {
-		t.Fatal("PEER_TEST_SEED:", err)
+		t.Fatal("PEER_TEST_SEED is invalid:", err)
 	}
 	r := rand.New(rand.NewPCG(seed, 0))
 	all := generateEntries(r)
@@ -100,7 +100,7 @@ func TestEveryInterfaceShowsWhatIsRegistered(t *testing.T) {
 		switch r.IntN(3) {
 		case 0:
 			if err := agentClient(t, a).Register(t.Context(), e.name, e.Registration); err != nil {
-				t.Fatalf("register %+v: %v", e, err)
+				t.Fatalf("Register(%+v) failed: %v", e, err)
 			}
 			continue
 		case 1:
@@ -176,7 +176,7 @@ func registerAsInConsul(t *testing.T, a *agent.Agent, e serviceEntry) {
 	}
 	defer res.Body.Close()
 	if said, _ := io.ReadAll(res.Body); res.StatusCode != http.StatusOK {
-		t.Fatalf("register %s: %s: %s", body, res.Status, said)
+		t.Fatalf("registering %s over HTTP returned status %s, want 200; body: %s", body, res.Status, said)
 	}
 }
 
@@ -198,7 +198,7 @@ func fetchBody(t *testing.T, address string) string {
 	defer res.Body.Close()
 	body, err := io.ReadAll(res.Body)
 	if err != nil || res.StatusCode != http.StatusOK {
-		t.Errorf("GET %.100s: %s, %v: %.200s", address, res.Status, err, body)
+		t.Errorf("GET %.100s returned status %s (read error: %v), want 200; body: %.200s", address, res.Status, err, body)
 	}
 	return string(body)
 }

@@ -142,7 +142,7 @@ func (s *session) end(host string) {
 	select {
 	case <-p.ended:
 	case <-time.After(time.Minute):
-		s.t.Fatalf("%s: does not end; it shows %q. So far:\n%s", host, p.all(), s.out.String())
+		s.t.Fatalf("the command on host %s did not exit within a minute; screen: %q. Transcript so far:\n%s", host, p.all(), s.out.String())
 	}
 	p.drain()
 	s.copyOutput(host, -1)

@@ -324,7 +324,7 @@ func TestLockTerminalShowsARedisOutage(t *testing.T) {
 	}
 	s.expect("in\r\n")
 	if got := s.code(); got != 0 {
-		t.Errorf("exit status %d, want 0", got)
+		t.Errorf("peer lock: exit status %d, want 0", got)
 	}
 }
 
@@ -575,7 +575,7 @@ func TestColoursOnTerminalsOnly(t *testing.T) {
 		s.expect("default")
 		s.code()
 		if got := strings.Contains(s.all(), "\x1b"); got != want {
-			t.Errorf("%q: colours: %v, want %v", env, got, want)
+			t.Errorf("environment %q: output is coloured = %v, want %v", env, got, want)
 		}
 	}
 }

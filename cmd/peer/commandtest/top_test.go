@@ -50,7 +50,7 @@ func TestTopRedrawsOnKeyPressesAndResizes(t *testing.T) {
 	s.expect("unknown") // not "none": locks may be held
 	s.enter("q")
 	if got := s.code(); got != 0 {
-		t.Errorf("exit status %d, want 0", got)
+		t.Errorf("peer top after the q key: exit status %d, want 0", got)
 	}
 }
 
@@ -63,7 +63,7 @@ func TestTopRestoresTheTerminal(t *testing.T) {
 	_ = cmd.Process.Signal(syscall.SIGTERM)
 	s.expect("\x1b[?1049l") // back from the alternate screen
 	if got := s.code(); got != 0 {
-		t.Errorf("exit status %d, want 0", got)
+		t.Errorf("peer top after SIGTERM: exit status %d, want 0", got)
 	}
 }
 
@@ -73,6 +73,6 @@ func TestTopWithoutTerminalIsAUsageError(t *testing.T) {
 	a := startAgent(t, "alpha", nil)
 	out, err := exec.Command("peer", "top", "--addr", a.HTTPAddr()).CombinedOutput()
 	if code := err.(*exec.ExitError).ExitCode(); code != exit.Usage {
-		t.Errorf("exit status %d, want 64: %s", code, out)
+		t.Errorf("peer top: exit status %d, want 64: %s", code, out)
 	}
 }

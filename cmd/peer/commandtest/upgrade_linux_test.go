@@ -26,7 +26,7 @@ func TestScriptUnderSetsidLeadsItsGroup(t *testing.T) {
 	// The script kills its child using its own PID as the group ID, and then exits with status 7.
 	p := peerLock(t, r, "group", "--", "setsid", "-w", "sh", "-c", `sleep 600 & trap '' TERM; while kill -0 $! && kill -TERM -$$; do sleep 0.1; done; wait; exit 7`)
 	if code := p.run(); code != 7 {
-		t.Errorf("exit code %d, want 7: %s", code, &p.errOut)
+		t.Errorf("peer lock: exit code %d, want 7: %s", code, &p.errOut)
 	}
 
 	dir := t.TempDir()
@@ -34,13 +34,13 @@ func TestScriptUnderSetsidLeadsItsGroup(t *testing.T) {
 	script := awaitNumber(t, filepath.Join(dir, "script"))
 	child := awaitNumber(t, filepath.Join(dir, "child"))
 	if group, err := syscall.Getpgid(child); err != nil || group != script {
-		t.Errorf("the child is in group %d, want that of the script, %d; %v", group, script, err)
+		t.Errorf("the child's process group = %d, want the script's group %d (error: %v)", group, script, err)
 	}
 	if code, _, stderr := runInProcess(t, nil, "unlock", "--force", "--redis", "redis://"+r.Addr(), "loss"); code != 0 {
 		t.Fatalf("unlock: exit status %d, want 0: %s", code, stderr)
 	}
 	if code := p.code(); code != exit.LockLost || isRunning(script) || isRunning(child) {
-		t.Errorf("after a loss: exit code %d; the script runs: %v; its child runs: %v, want 76 and both stopped", code, isRunning(script), isRunning(child))
+		t.Errorf("peer lock after losing its lock: exit status %d, script running = %v, child running = %v; want 76 and both stopped", code, isRunning(script), isRunning(child))
 	}
 }
 
@@ -63,9 +63,9 @@ func TestLocksWithoutThePasswordAsksTheAgent(t *testing.T) {
 		return code, strings.TrimSpace(p.out.String() + p.errOut.String())
 	}
 	if code, said := locks("redis://" + r.Addr()); code != 0 || said != "demo" {
-		t.Errorf("the agent's Redis: exit status %d, want 0 and demo: %s", code, said)
+		t.Errorf("peer locks on the agent's Redis: exit status %d, want 0 and the lock \"demo\"; output: %s", code, said)
 	}
 	if code, said := locks("redis://" + r.Addr() + "/1"); code != exit.Refused {
-		t.Errorf("another database: exit status %d, want 77: %s", code, said)
+		t.Errorf("peer locks on another Redis database: exit status %d, want 77: %s", code, said)
 	}
 }

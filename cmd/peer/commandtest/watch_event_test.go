@@ -53,7 +53,7 @@ func TestWatchRunsCommandForEachEventAndRetriesFailures(t *testing.T) {
 		var out, errOut strings.Builder
 		code := cli.Run(t.Context(), cmdline.Process{Stdin: strings.NewReader("from a pipe"), Stdout: &out, Stderr: &errOut}, append([]string{"event", "--addr", socket}, args...))
 		if code != 0 || out.String() != "sent "+args[0]+"\n" {
-			t.Fatalf("exit status %d, want 0 and \"sent\": %s%s", code, &out, &errOut)
+			t.Fatalf("peer event: exit status %d, want 0 and \"sent\": %s%s", code, &out, &errOut)
 		}
 	}
 	send("deploy", "before anybody watches")
@@ -72,11 +72,11 @@ func TestWatchRunsCommandForEachEventAndRetriesFailures(t *testing.T) {
 	var got []byte
 	testenv.Eventually(t, "COMMAND is run", func() bool { got, _ = os.ReadFile(filepath.Join(dir, "runs")); return len(got) >= len(want) })
 	if string(got) != want {
-		t.Errorf("runs:\n%swant:\n%s", got, want)
+		t.Errorf("COMMAND's runs:\n%swant:\n%s", got, want)
 	}
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 {
-		t.Errorf("exit status %d, want 143: %s", code, &p.errOut)
+		t.Errorf("peer watch: exit status %d, want 143: %s", code, &p.errOut)
 	}
 
 	for _, tt := range []struct{ args, says string }{
@@ -92,7 +92,7 @@ func TestWatchRunsCommandForEachEventAndRetriesFailures(t *testing.T) {
 		{"watch --attempts 2 web -- true", "--attempts goes with --event"},
 	} {
 		if code, _, said := runInProcess(t, nil, strings.Fields(tt.args)...); code == 0 || !strings.Contains(said, tt.says) {
-			t.Errorf("%.40s: code %d, %s, want a failure with %q", tt.args, code, said, tt.says)
+			t.Errorf("peer %.40s: exit status %d, stderr: %s; want a failure with %q", tt.args, code, said, tt.says)
 		}
 	}
 }
@@ -115,7 +115,7 @@ func TestWatchDropsAnEventAfterItsLastAttempt(t *testing.T) {
 		return strings.HasSuffix(string(got), "v2\n")
 	})
 	if want := "restart typo\nrestart typo\ndeploy typo\ndeploy typo\ndeploy v2\n"; string(got) != want {
-		t.Errorf("runs:\n%swant:\n%s", got, want)
+		t.Errorf("COMMAND's runs:\n%swant:\n%s", got, want)
 	}
 	testenv.Eventually(t, "both are reported", func() bool { return strings.Count(p.errOut.String(), "is given up after attempt 2") == 2 })
 	for _, name := range []string{"deploy", "restart"} {
@@ -138,7 +138,7 @@ func TestWatchWarnsOfABlockedEventQueue(t *testing.T) {
 func sendEvent(t testing.TB, a *agent.Agent, name, payload string) {
 	t.Helper()
 	if code, _, said := runInProcess(t, nil, "event", "--addr", "unix://"+a.Socket(), name, payload); code != 0 {
-		t.Fatalf("exit status %d, want 0: %s", code, said)
+		t.Fatalf("peer event: exit status %d, want 0: %s", code, said)
 	}
 }
 
@@ -174,7 +174,7 @@ func TestWatchRepeatsNoEventAfterAgentRestart(t *testing.T) {
 		var got []byte
 		testenv.Eventually(t, want, func() bool { got, _ = os.ReadFile(in.path); return strings.HasSuffix(string(got), want) })
 		if string(got) != want {
-			t.Errorf("runs:\n%swant:\n%s", got, want)
+			t.Errorf("COMMAND's runs:\n%swant:\n%s", got, want)
 		}
 	}
 	lines("v2\n")
@@ -202,7 +202,7 @@ func TestWatchHandlesEventAfterARedisOutage(t *testing.T) {
 	testenv.Eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || strings.Contains(p.errOut.String(), "canceled") {
-		t.Errorf("exit status %d, want 143 and no \"canceled\": %s", code, &p.errOut)
+		t.Errorf("peer watch: exit status %d, want 143 and no \"canceled\": %s", code, &p.errOut)
 	}
 }
 
@@ -223,7 +223,7 @@ func TestWatchExitsIfTheAgentRefusesEvents(t *testing.T) {
 	p := peerLock(t, nil)
 	p.Args = []string{"peer", "watch", "--addr", s.URL, "--event", "deploy", "--", "true"}
 	if code := p.start().code(); code != exit.Refused || !strings.Contains(p.errOut.String(), "not for you") {
-		t.Errorf("exit status %d, want 77 and the agent's reason: %s", code, &p.errOut)
+		t.Errorf("peer watch: exit status %d, want 77 and the agent's reason: %s", code, &p.errOut)
 	}
 }
 
@@ -261,7 +261,7 @@ func TestWatchSkipsOldEventsAfterALateJoin(t *testing.T) {
 	peerWatch(t, b, nil, "--event", "deploy", "--", "sh", "-c", `{ cat; echo; } >>"$0"`, in.path).start()
 	awaitSubscriber(t, b)
 	if code, _, said := runInProcess(t, nil, "join", "--addr", "unix://"+b.Socket(), a.GossipAddr()); code != 0 {
-		t.Fatalf("exit status %d, want 0: %s", code, said)
+		t.Fatalf("peer join: exit status %d, want 0: %s", code, said)
 	}
 	testenv.Eventually(t, "b has joined", func() bool {
 		m, err := agentClient(t, a).Members(t.Context(), api.MembersQuery{})
@@ -271,7 +271,7 @@ func TestWatchSkipsOldEventsAfterALateJoin(t *testing.T) {
 	var got []byte
 	testenv.Eventually(t, "COMMAND is run", func() bool { got, _ = os.ReadFile(in.path); return strings.HasSuffix(string(got), "v2\n") })
 	if string(got) != "v2\n" {
-		t.Errorf("runs: %q, want v2 only", got)
+		t.Errorf("COMMAND ran for the events %q, want only \"v2\"", got)
 	}
 }
 

@@ -133,7 +133,7 @@ func TestWatchRunsCommandWhenInstancesChange(t *testing.T) {
 	in.await("", "127.0.0.1:8080", "127.0.0.1:8081", "", "127.0.0.1:8081", "")
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || p.errOut.Len() > 0 {
-		t.Errorf("exit status %d, want 143 and no stderr: %s", code, &p.errOut)
+		t.Errorf("peer watch: exit status %d, want 143 and no stderr: %s", code, &p.errOut)
 	}
 	if got := p.out.String(); got != "web 0\nweb 1\nweb 1\nweb 0\nweb 1\nweb 0\n" {
 		t.Errorf("COMMAND's environment over all runs = %q, want web with the counts 0, 1, 1, 0, 1, 0", got)
@@ -217,7 +217,7 @@ func TestWatchRetriesAFailedCommand(t *testing.T) {
 	in.await("127.0.0.1:8000", "127.0.0.1:8000", "127.0.0.1:8000", "127.0.0.1:8001")
 	_ = p.Process.Signal(syscall.SIGINT)
 	if code := p.code(); code != 130 || strings.Count(p.errOut.String(), "peer watch: COMMAND ended with 4; retrying in ") != 2 {
-		t.Errorf("exit status %d, want 130 and two retry messages: %s", code, &p.errOut)
+		t.Errorf("peer watch: exit status %d, want 130 and two retry messages: %s", code, &p.errOut)
 	}
 }
 
@@ -275,7 +275,7 @@ func TestSignalsMeantForCommandDoNotEndWatchsLockWait(t *testing.T) {
 	in.await("", "127.0.0.1:8000")
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || p.errOut.Len() > 0 {
-		t.Errorf("exit status %d, want 143 and no stderr: %s", code, &p.errOut)
+		t.Errorf("peer watch: exit status %d, want 143 and no stderr: %s", code, &p.errOut)
 	}
 }
 
@@ -310,7 +310,7 @@ func TestWatchSurvivesARedisOutage(t *testing.T) {
 	in.await("127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002")
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || !strings.Contains(p.errOut.String(), "COMMAND was stopped; retrying in ") {
-		t.Errorf("exit status %d, want 143 and a retry message: %s", code, &p.errOut)
+		t.Errorf("peer watch: exit status %d, want 143 and a retry message: %s", code, &p.errOut)
 	}
 }
 
@@ -376,7 +376,7 @@ func TestWatchKeepsInstancesUntilAgentRejoins(t *testing.T) {
 	in.await("127.0.0.1:8000", "127.0.0.1:8001", "127.0.0.1:8002")
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 {
-		t.Errorf("exit status %d, want 143", code)
+		t.Errorf("peer watch: exit status %d, want 143", code)
 	}
 }
 
@@ -388,7 +388,7 @@ func TestWatchExitsOnASignal(t *testing.T) {
 	d.await(1)
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || strings.Join(d.lines(), "") != "12" {
-		t.Errorf("while COMMAND runs: exit status %d, want 143 and the lines 1 and 2; got %v: %s", code, d.lines(), &p.errOut)
+		t.Errorf("peer watch after SIGTERM during a run: exit status %d, want 143; COMMAND logged %v, want 1 (started) and 2 (got SIGTERM); stderr: %s", code, d.lines(), &p.errOut)
 	}
 	// TERM also stops the watch during the splay delay.
 	in := newInputLog(t)
@@ -398,7 +398,7 @@ func TestWatchExitsOnASignal(t *testing.T) {
 	time.Sleep(200 * time.Millisecond) // the test holds whether or not the change has arrived yet
 	_ = p.Process.Signal(syscall.SIGTERM)
 	if code := p.code(); code != 143 || len(in.all()) != 1 {
-		t.Errorf("during its splay: exit status %d, want 143 and one run; got %v: %s", code, in.all(), &p.errOut)
+		t.Errorf("peer watch after SIGTERM during its splay delay: exit status %d, want 143; runs = %v, want one; stderr: %s", code, in.all(), &p.errOut)
 	}
 	// Killing peer also kills COMMAND.
 	pids := newLineLog(t)
@@ -418,7 +418,7 @@ func TestWatchOnceExitsWithTheCommandsStatus(t *testing.T) {
 	p := peerWatch(t, a, r, "--once", "--lock", "x", "web", "--", "sh", "-c", `cat; test -z "$PEER_HTTP_TOKEN"`)
 	p.Env = append(p.Env, "PEER_HTTP_TOKEN=secret")
 	if code := p.run(); code != 0 || !strings.HasPrefix(p.out.String(), `{"name":"web",`) || !strings.Contains(p.out.String(), `"port":8000`) {
-		t.Errorf("exit status %d, want 0 and web on port 8000; got %s: %s", code, &p.out, &p.errOut)
+		t.Errorf("peer watch: exit status %d, want 0 and web on port 8000; got %s: %s", code, &p.out, &p.errOut)
 	}
 	for _, c := range []struct {
 		args []string
@@ -534,7 +534,7 @@ func TestWatchExitsWhenTheTokenChanges(t *testing.T) {
 	}
 	begin()
 	if code := p.code(); code != exit.Refused {
-		t.Errorf("exit code %d, want %d", code, exit.Refused)
+		t.Errorf("peer watch after the token changed: exit status %d, want %d", code, exit.Refused)
 	}
 }
 

@@ -24,7 +24,7 @@ func TestRemovedMembersAreParsedFromAgentLogs(t *testing.T) {
 		{"serf", serfAgent{}, "", "serf: EventMemberJoin: a 10.78.0.1\nserf: EventMemberFailed: b 10.79.0.2\n", []string{"b"}},
 	} {
 		if got := removed(c.product, c.counted+c.rest, len(c.counted)); !slices.Equal(got, c.want) {
-			t.Errorf("%s: removed = %v, want %v", c.name, got, c.want)
+			t.Errorf("%s: removed members parsed from the log = %v, want %v", c.name, got, c.want)
 		}
 	}
 }

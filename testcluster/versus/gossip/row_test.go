@@ -41,7 +41,7 @@ func TestTableCellShowsTheMedianAndRange(t *testing.T) {
 		{ms(1021), bytesPer, "1021 B/s (n=1)"},
 	} {
 		if got := c.f.cell(c.u); got != c.want {
-			t.Errorf("cell of %v: got %q, want %q", c.f, got, c.want)
+			t.Errorf("table cell for %v = %q, want %q", c.f, got, c.want)
 		}
 	}
 }
@@ -98,7 +98,7 @@ func TestParseAcceptsOnlyValidFlags(t *testing.T) {
 	} {
 		_, err := parse(strings.Fields(c.args))
 		if got := errorText(err); got != c.want && (c.want == "" || !strings.Contains(got, c.want)) {
-			t.Errorf("%q: got error %q, want %q", c.args, got, c.want)
+			t.Errorf("parse(%q) returned the error %q, want %q", c.args, got, c.want)
 		}
 	}
 }

@@ -46,7 +46,7 @@ func TestTableCellShowsTheMedianAndRange(t *testing.T) {
 		{figures{{never: "never in 4s"}, {value: 120}}, millis, "never in 4s in 1 of 2"},
 	} {
 		if got := c.f.cell(c.u); got != c.want {
-			t.Errorf("cell of %v: got %q, want %q", c.f, got, c.want)
+			t.Errorf("table cell for %v = %q, want %q", c.f, got, c.want)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestParseAcceptsOnlyValidFlags(t *testing.T) {
 	} {
 		_, err := parse(strings.Fields(c.args))
 		if got := fmt.Sprint(err); c.want == "" && err != nil || !strings.Contains(got, c.want) {
-			t.Errorf("%q: got error %v, want %q", c.args, err, c.want)
+			t.Errorf("parse(%q) returned the error %v, want %q", c.args, err, c.want)
 		}
 	}
 }

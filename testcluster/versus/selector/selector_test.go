@@ -78,7 +78,7 @@ func TestParseAcceptsOnlyValidFlags(t *testing.T) {
 	} {
 		_, err := parse(strings.Fields(c.args))
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%q: got error %v, want %q", c.args, err, c.want)
+			t.Errorf("parse(%q) returned the error %v, want %q", c.args, err, c.want)
 		}
 	}
 }

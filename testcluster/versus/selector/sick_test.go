@@ -189,7 +189,7 @@ func TestSick(t *testing.T) {
 				}
 				got := service.Run(clients, 0.7, e.Fault)
 				if t.Logf("%s, %s: %+v", e.Name, c.name, got); got.Failed > e.Errors || i == 0 && got.P99 > 60*time.Millisecond {
-					t.Errorf("%s, %s: got %+v, want no more failures than the experiment allows, and a p99 within 60ms for the first balancer", e.Name, c.name, got)
+					t.Errorf("experiment %s, balancer %s: result = %+v, want no more failures than the experiment allows, and a p99 within 60ms for the first balancer", e.Name, c.name, got)
 				}
 				results[i] = append(results[i], got)
 			})

@@ -222,7 +222,7 @@ func textOf(draw func(*output.Table)) string {
 func (s *site) says(name, view, pattern string, isTrue bool) {
 	s.Helper()
 	if regexp.MustCompile("(?m)"+pattern).MatchString(view) != isTrue {
-		s.Errorf("%s: wrong match result for the pattern %q, want match = %v in\n%.3000s", name, pattern, isTrue, view)
+		s.Errorf("view %s: pattern %q gave the wrong result, want matched = %v; the view:\n%.3000s", name, pattern, isTrue, view)
 	}
 }
 

@@ -84,10 +84,10 @@ func TestGuardsLeakNoResources(t *testing.T) {
 		use()
 		testenv.Eventually(t, name+": the goroutines end", func() bool { return runtime.NumGoroutine() <= goroutines })
 		if got := descriptors(); got > fds {
-			t.Errorf("%s: got %d descriptors, want %d", name, got, fds)
+			t.Errorf("%s: %d file descriptors are open, want at most the initial %d", name, got, fds)
 		}
 		if left := slices.DeleteFunc(children(), func(pid string) bool { return slices.Contains(pids, pid) }); len(left) > 0 {
-			t.Errorf("%s: children %q are left", name, left)
+			t.Errorf("%s: the child processes %q were leaked", name, left)
 		}
 	}
 }

@@ -217,7 +217,7 @@ func TestGuardShutsDownTheConnectionWhenItStopsTheCommand(t *testing.T) {
 		_, _ = near.WriteString("open")
 		near.Close()
 		if got, _ := io.ReadAll(far); string(got) != want {
-			t.Errorf("%s: got %q through the connection, want %q", script, got, want)
+			t.Errorf("script %s: read %q from the connection, want %q", script, got, want)
 		}
 	}
 }
@@ -238,13 +238,13 @@ func TestFailedStartReportsAnExitCode(t *testing.T) {
 	_, err := run(t, "exit 0", func(c *guard.Config) { c.Deadlines.Kill = time.Now() })
 	var se *guard.StartError
 	if !errors.As(err, &se) || se.Code != 76 {
-		t.Errorf("after the deadline: Start = %v, want code 76", err)
+		t.Errorf("Start after the kill deadline = %v, want a StartError with exit code 76", err)
 	}
 	none := guard.Config{Title: "\x00"} // exec rejects a NUL in an argument
 	ahead := new(guard.Ahead)
 	ahead.Prepare(none)
 	if _, err := ahead.Start(none); !errors.Is(err, syscall.EINVAL) {
-		t.Errorf("without a guard: Start = %v, want EINVAL", err)
+		t.Errorf("Start with a guard that cannot be executed = %v, want EINVAL", err)
 	}
 }
 
@@ -275,7 +275,7 @@ func TestCommandInheritsNothingOfTheGuard(t *testing.T) {
 		t.Error("the guard's variable is in the command's environment")
 	}
 	if strings.TrimSpace(line[2]) != "ff fe" {
-		t.Errorf("argument: got % q, want ff fe", line[2])
+		t.Errorf("the command received the argument bytes % q, want \"ff fe\"", line[2])
 	}
 	if group := strings.TrimSpace(line[3]); group != strconv.Itoa(g.Group()) || group == line[4] || g.Group() == syscall.Getpgrp() {
 		t.Errorf("process group = %s for command PID %s, want a new group that the command does not lead", group, line[4])
@@ -333,7 +333,7 @@ func TestRepeatedPrepareStartsOneGuard(t *testing.T) {
 	ahead.Prepare(cfg)
 	guards := slices.DeleteFunc(children(), func(pid string) bool { return slices.Contains(before, pid) })
 	if len(guards) != 1 {
-		t.Fatalf("got guards %q, want one", guards)
+		t.Fatalf("guard PIDs after repeated Prepare calls = %q, want exactly one", guards)
 	}
 	pid, _ := strconv.Atoi(guards[0])
 	_ = syscall.Kill(pid, syscall.SIGSTOP)
@@ -592,7 +592,7 @@ func TestGuardStopsLeftoversButSparesDaemons(t *testing.T) {
 		t.Errorf("Result = %+v, want code 5", r)
 	}
 	if _, err := os.Stat(dir + "/cleared"); err != nil {
-		t.Errorf("a process of the group had no time to clear up: %v", err)
+		t.Errorf("a process in the group was killed before it could clean up: %v", err)
 	}
 	if left := pidIn(t, dir+"/left"); alive(left) {
 		t.Errorf("process %d of the group is still running, want it stopped", left)
@@ -770,7 +770,7 @@ func TestGuardDeathSparesEarlierDaemons(t *testing.T) {
 	g, own := start("sleep 60")
 	_ = syscall.Kill(parentOf(t, g.PID()), syscall.SIGKILL)
 	if _, err := g.Result(); err == nil || alive(own) || !alive(old) {
-		t.Errorf("Result error = %v, own daemon alive = %v, earlier daemon alive = %v, want an error, false and true", err, alive(own), alive(old))
+		t.Errorf("after the guard was killed: Result error = %v (want an error), its daemon alive = %v (want false), an earlier daemon alive = %v (want true)", err, alive(own), alive(old))
 	}
 }
 
@@ -783,7 +783,7 @@ func await(t *testing.T, path, want string) {
 			return
 		}
 	}
-	t.Fatalf("%s: got %q, want %q", path, b, want)
+	t.Fatalf("timed out waiting for the file %s: content = %q, want %q", path, b, want)
 }
 
 // suspend stops a process and waits until it is stopped.

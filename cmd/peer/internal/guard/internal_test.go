@@ -102,7 +102,7 @@ func TestSecondTERMIsNotSentWithinTheGracePeriod(t *testing.T) {
 		s := supervisor{job: job{unusedPID, unusedPID}, reports: json.NewEncoder(io.Discard), cmd: runOrder{Grace: c.grace}, lastTermAt: c.termed}
 		s.handleExit(0)
 		if got := s.lastTermAt != c.termed; got != c.want {
-			t.Errorf("%s: got TERM: %v, want %v", name, got, c.want)
+			t.Errorf("%s: handleExit sent SIGTERM = %v, want %v", name, got, c.want)
 		}
 	}
 }

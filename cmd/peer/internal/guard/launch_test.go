@@ -39,7 +39,7 @@ func TestGuardRefusesToBeStartedManually(t *testing.T) {
 		cmd.Args = []string{guard.Name}
 		cmd.Env = append(os.Environ(), "PEER_LOCK_GUARD_PIPES="+pipes)
 		if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != 64 || !strings.Contains(string(out), "not by hand") {
-			t.Errorf("%q: got %v, %q, want code 64 and the reason", pipes, err, out)
+			t.Errorf("PEER_LOCK_GUARD_PIPES=%q: the guard exited with %v and printed %q, want exit status 64 and \"not by hand\"", pipes, err, out)
 		}
 	}
 }
@@ -50,7 +50,7 @@ func TestGuardPipesAvoidLowDescriptors(t *testing.T) {
 	for limit, want := range map[string]string{"200": "100,101", "50": `1\d,1\d`} {
 		out, err := holderAfter(t, "ulimit -n "+limit+"; exec", `grep -qzP 'GUARD_PIPES=`+want+`$' /proc/$PPID/environ`).CombinedOutput()
 		if !strings.HasPrefix(string(out), "ended code=0 ") {
-			t.Errorf("limit %s: got %v, %q, want descriptors %s", limit, err, out, want)
+			t.Errorf("ulimit -n %s: the holder returned %v and printed %q, want the guard's pipes on the descriptors %s", limit, err, out, want)
 		}
 	}
 }

@@ -97,7 +97,7 @@ func TestStopDeliversExactlyOneTERM(t *testing.T) {
 			c.act(g)
 			result(t, g)
 			if b, _ := os.ReadFile(dir + "/out"); string(b) != "ready\ngot\n" {
-				t.Errorf("the command noted %q, want one TERM", b)
+				t.Errorf("the command's log = %q, want exactly one SIGTERM recorded", b)
 			}
 		})
 	}

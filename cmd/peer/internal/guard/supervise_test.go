@@ -128,7 +128,7 @@ func TestSuspendWithoutTerminalStopsOnlyTheCommand(t *testing.T) {
 	t.Parallel()
 	const script = `{ until grep -q 'State:.T' /proc/$$/status; do sleep 0.01; done; sleep 0.05; kill -CONT $$; } & kill -TTIN $$; exit 4`
 	if out, err := holderAfter(t, "exec setsid", script).Output(); !strings.HasPrefix(string(out), "ended code=4 ") {
-		t.Errorf("output = %q, %v, want code 4", out, err)
+		t.Errorf("the holder printed %q (error: %v), want it to report exit code 4", out, err)
 	}
 }
 
@@ -139,7 +139,7 @@ func TestStopKillsDaemonsAfterTheCommandExits(t *testing.T) {
 	daemon := pidIn(t, dir+"/daemon")
 	g.Stop(time.Now().Add(200 * time.Millisecond))
 	if r := result(t, g); !r.Stopped || r.Defied || alive(daemon) {
-		t.Errorf("Result = %+v, daemon alive: %v, want it killed", r, alive(daemon))
+		t.Errorf("Result = %+v, daemon alive = %v; want Stopped without Defied, and a dead daemon", r, alive(daemon))
 	}
 }
 
@@ -161,7 +161,7 @@ func TestLeftoverIsKilledAtTheDeadline(t *testing.T) {
 		reaped(t, g.PID())
 		g.Extend(deadlines(0, 0))
 		if r := result(t, g); r.Code != 5 || !r.Stopped || alive(left) {
-			t.Errorf("%q: Result = %+v, alive: %v, want code 5 and a stop", prefix, r, alive(left))
+			t.Errorf("prefix %q: Result = %+v, leftover process alive = %v; want Code 5, Stopped and no leftover process", prefix, r, alive(left))
 		}
 	}
 }
@@ -182,7 +182,7 @@ func TestHolderKillsLeftoverIfTheGuardDies(t *testing.T) {
 	await(t, dir+"/term", "\n") // the guard reports the end before it sends TERM
 	_ = syscall.Kill(guardOf(t), syscall.SIGKILL)
 	if r, err := g.Result(); r.Code != 5 || err == nil || alive(pidIn(t, dir+"/left")) {
-		t.Errorf("Result = %+v, %v, want code 5, an error and a dead leftover", r, err)
+		t.Errorf("Result = %+v, %v, want code 5, an error and the leftover process killed", r, err)
 	}
 }
 
@@ -221,7 +221,7 @@ func TestGuardWarnsAndWaitsForUnkillableLeftover(t *testing.T) {
 		rest, _ := io.ReadAll(out)
 		_ = cmd.Wait()
 		if !strings.Contains(warning, "another user and cannot be stopped: it will keep running even if the lock is lost") {
-			t.Errorf("%s: got %q, want a warning", jobs, warning)
+			t.Errorf("%s: output = %q, want a warning that another user's process cannot be stopped", jobs, warning)
 		}
 		if want := "last words\nended code=0 stopped=false defied=true err=<nil>\n"; string(rest) != want {
 			t.Errorf("%s: output after the warning = %q, want %q", jobs, rest, want)

@@ -146,7 +146,7 @@ func TestAcquireThroughTheAgentHandlesQueuesRestartsAndHangs(t *testing.T) {
 				held, err := locks.Acquire(t.Context(), Request{Name: "demo", Wait: 10 * time.Second}, &told)
 				_, noAgent := errors.AsType[*NoAgentError](err)
 				if noAgent == tt.granted || time.Since(began) != tt.took || told.String() != tt.told {
-					t.Errorf("acquiring returned %v after %v and printed %q, want granted = %v after %v and %q", err, time.Since(began), told.String(), tt.granted, tt.took, tt.told)
+					t.Errorf("Acquire returned %v after %v and printed %q; want granted = %v, duration %v and output %q", err, time.Since(began), told.String(), tt.granted, tt.took, tt.told)
 				}
 				if tt.granted {
 					_ = locks.Release(held)

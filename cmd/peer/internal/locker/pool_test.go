@@ -41,7 +41,7 @@ func TestPoolCloseWaitsUntilCandidateEntriesAreReleased(t *testing.T) {
 		lock := &slowLock{}
 		entry := pool.Get().KeepFor(lock)
 		if err := entry.Release(t.Context()); err != nil || lock.released.Load() {
-			t.Errorf("Release = %v, waited for Redis = %v, want nil and false", err, lock.released.Load())
+			t.Errorf("Release = %v (want nil), waited for Redis = %v (want false)", err, lock.released.Load())
 		}
 		pool.Close()
 		if !lock.released.Load() {

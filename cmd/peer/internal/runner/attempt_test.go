@@ -235,14 +235,14 @@ func (s *stage) check(t *testing.T, err error, steps string, code int, report st
 	t.Helper()
 	s.history.Close(time.Second)
 	if got := strings.Join(s.steps, ", "); got != steps {
-		t.Errorf("got the steps %q, want %q", got, steps)
+		t.Errorf("calls to the guard and the lock = %q, want %q", got, steps)
 	}
 	got := exit.OK
 	if err != nil {
 		got, _ = exit.CodeOf(err)
 	}
 	if got != code {
-		t.Errorf("got the exit code %d (%v), want %d", got, err, code)
+		t.Errorf("the attempt's exit status = %d (error: %v), want %d", got, err, code)
 	}
 	r := s.report
 	if got := strings.TrimSpace(fmt.Sprintln(r.Kind, r.Outcome, r.ExitCode, r.Reason, r.StopCause)); got != report {

@@ -87,7 +87,7 @@ func TestConnectWaitLimitsRetriesWhileRedisIsDown(t *testing.T) {
 					code, _ = exit.CodeOf(err)
 				}
 				if took := time.Since(began); code != tt.code || took < tt.from || took > tt.to || len(notes) != tt.notes {
-					t.Errorf("got exit %d (%v) after %v, with %d notes, want exit %d after %v to %v, with %d notes", code, err, took, len(notes), tt.code, tt.from, tt.to, tt.notes)
+					t.Errorf("the attempt ended with status %d (error: %v) after %v and printed %d messages, want status %d after %v to %v and %d messages", code, err, took, len(notes), tt.code, tt.from, tt.to, tt.notes)
 				}
 			})
 		})
@@ -137,7 +137,7 @@ func TestConnectWaitAlsoAppliesToRecordingTheJobsResult(t *testing.T) {
 				}
 				err := NewAttempt(&Spec{ConnectWait: time.Minute}, locks).awaitEnd(t.Context(), stageHold{}, nil, run, signals)
 				if took := time.Since(locks.began); err != nil || written != tt.written || took < tt.wait || took > tt.wait+time.Second {
-					t.Errorf("error = %v after %v, report written = %v, want nil after about %v and %v", err, took, written, tt.wait, tt.written)
+					t.Errorf("awaitEnd = %v after %v, result recorded = %v; want nil after about %v, result recorded = %v", err, took, written, tt.wait, tt.written)
 				}
 			})
 		})

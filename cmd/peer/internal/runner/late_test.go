@@ -76,7 +76,7 @@ func TestDelayedHostSkipsAJobThatAnotherHostAlreadyRan(t *testing.T) {
 					code, _ = exit.CodeOf(err)
 				}
 				if code != tt.code || locks.released != min(tt.code, 1) {
-					t.Errorf("got exit %d (%v) and %d releases, want exit %d", code, err, locks.released, tt.code)
+					t.Errorf("the attempt ended with status %d (error: %v) and %d lock releases, want status %d, with one release only if that status is nonzero", code, err, locks.released, tt.code)
 				}
 			})
 		})

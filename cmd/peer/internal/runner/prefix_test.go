@@ -71,6 +71,6 @@ func TestFlushOfPrefixedOutputReturnsAndLosesNoLines(t *testing.T) {
 	time.AfterFunc(strayWait+100*time.Millisecond, func() { close(got.blocked) })
 	out.flush(t.Context())
 	if len(got.calls) != lines+1 || got.calls[lines] != "n: last\n" {
-		t.Errorf("got %d lines, want %d and the last one", len(got.calls), lines)
+		t.Errorf("output after flush has %d lines, want %d plus the line \"n: last\"", len(got.calls), lines)
 	}
 }

@@ -76,7 +76,7 @@ func TestDescriptorsArePassedOnAndClosed(t *testing.T) {
 	})
 	_ = r.SetReadDeadline(time.Now().Add(time.Minute))
 	if got, err := io.ReadAll(r); string(got) != "x" || err != nil {
-		t.Errorf("read from the forwarded pipe = %q, %v, want x and then EOF", got, err)
+		t.Errorf("read from the forwarded pipe = %q, %v, want \"x\" and then EOF", got, err)
 	}
 }
 
