@@ -94,7 +94,7 @@ func checkSelected(w *World, nodes []*Node, service, tag, want string) {
 
 // A damped host's instances are selected only if there are no others. With ten members, three are
 // not the damped host's watch partners, and learn only by gossip that it is responding again.
-func TestDampedHostIsLastResort(t *testing.T) {
+func TestFlappingHostIsSelectedOnlyAsALastResort(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		services := map[int][]agent.ServiceConfig{
 			0: {{Name: "web", Port: 80}},
@@ -144,7 +144,7 @@ func TestDampedHostIsLastResort(t *testing.T) {
 	})
 }
 
-func TestSharedTroubleDampsNobody(t *testing.T) {
+func TestClusterWideFaultMarksNoMemberAsFlapping(t *testing.T) {
 	slow.Simulation(t)
 	loseTwice := func(w *World, nodes []*Node) {
 		for range 2 {

@@ -162,7 +162,7 @@ func TestPodsRejoinAfterPartition(t *testing.T) {
 	})
 }
 
-func TestForgetFailedRemovesMembersEverywhere(t *testing.T) {
+func TestForgettingFailedMembersRemovesThemEverywhere(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)

@@ -41,7 +41,7 @@ func checkMemoryGrowth(w *World, n *Node, mb uint64, attack func()) {
 
 // An agent without a gossip key receives garbage, a forged member, and 1,000 streams that each
 // announce a million members. Its memory stays bounded, and a real member can still join.
-func TestGossipPortUnderAttack(t *testing.T) {
+func TestGossipPortUnderAttackStillAcceptsJoins(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)
@@ -69,7 +69,7 @@ func TestGossipPortUnderAttack(t *testing.T) {
 
 // An agent stays responsive, with bounded memory, under 1,000 unfinished requests followed by
 // 10,000 normal ones, 200 at a time.
-func TestEndpointUnderAttack(t *testing.T) {
+func TestEndpointUnderAttackStaysResponsive(t *testing.T) {
 	if !long() {
 		t.Skip("needs the machine for itself: PEER_TEST_TIER=long")
 	}

@@ -18,9 +18,9 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// TestLargeCluster runs the operations that are expensive at scale on real agents, each in its own
+// TestLargeClusterSurvivesLoadAndFaults runs the operations that are expensive at scale on real agents, each in its own
 // namespace. PEER_TEST_TIER=long uses 100 agents, and PEER_TEST_AGENTS sets any other number.
-func TestLargeCluster(t *testing.T) {
+func TestLargeClusterSurvivesLoadAndFaults(t *testing.T) {
 	slow.Full(t)
 	agents := 8
 	services := 60
@@ -49,9 +49,9 @@ func TestLargeCluster(t *testing.T) {
 	})
 }
 
-// TestLargePartition runs only the partition step of TestLargeCluster. A few hundred agents
+// TestLargePartitionHealsWithoutHelp runs only the partition step of TestLargeClusterSurvivesLoadAndFaults. A few hundred agents
 // overload two cores, and must then recover without help.
-func TestLargePartition(t *testing.T) {
+func TestLargePartitionHealsWithoutHelp(t *testing.T) {
 	if !long() {
 		t.Skip("takes minutes: PEER_TEST_TIER=long")
 	}
@@ -68,7 +68,7 @@ func startLarge(w *World, agents int) *largeCluster {
 	return c
 }
 
-// largeCluster implements the steps of TestLargeCluster.
+// largeCluster implements the steps of TestLargeClusterSurvivesLoadAndFaults.
 type largeCluster struct {
 	*World
 	nodes   []*Node

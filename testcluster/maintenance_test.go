@@ -20,7 +20,7 @@ import (
 )
 
 // A candidate yields immediately if the final update from its agent shows the host as drained.
-func TestCandidateYieldsIfFinalUpdateShowsADrain(t *testing.T) {
+func TestCandidateStepsDownIfItsAgentDrainsAndExits(t *testing.T) {
 	for _, tt := range []struct {
 		name    string
 		end     func(*Node)
@@ -55,7 +55,7 @@ func TestCandidateYieldsIfFinalUpdateShowsADrain(t *testing.T) {
 // Three agents are restarted one at a time, first gracefully and then with kill -9. Twelve shard
 // workers, a leader and a job that holds its lock through an agent must all keep running. Run with
 // -v to see how long instances take to return to rotation.
-func TestRollingRestartStopsNoWork(t *testing.T) {
+func TestRollingAgentRestartKeepsJobsRunning(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	testcluster.Processes(t, func(w *World) {

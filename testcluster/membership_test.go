@@ -31,7 +31,7 @@ func TestJoinIsSeenByAllWithinASecond(t *testing.T) {
 	}
 }
 
-func TestManyJoinAtOnce(t *testing.T) {
+func TestSimultaneousJoinsConverge(t *testing.T) {
 	slow.Simulation(t)
 	tests := []struct {
 		n      int

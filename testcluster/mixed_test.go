@@ -14,14 +14,14 @@ import (
 
 // Half of the agents run the last release. Both versions learn of changes and failures on either
 // version. Gossip works differently above 64 members, so a larger cluster is tested separately.
-func TestMixedVersions(t *testing.T) {
+func TestMixedVersionsSeeChangesAndFailures(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	testcluster.Namespaces(t, func(w *World) { mixedVersions(w, testcluster.LastRelease(), 10) })
 }
 
 // v0.3.0 is tested separately because it receives records over 1,000 bytes differently.
-func TestMixedVersionsWithV030(t *testing.T) {
+func TestMixedVersionsWithV030SeeChangesAndFailures(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	testcluster.Namespaces(t, func(w *World) { mixedVersions(w, v030, 10) })
@@ -29,7 +29,7 @@ func TestMixedVersionsWithV030(t *testing.T) {
 
 var v030 = testcluster.Releases[2]
 
-func TestMixedVersionsLarge(t *testing.T) {
+func TestMixedVersionsLargeClusterSeesChangesAndFailures(t *testing.T) {
 	if !long() {
 		t.Skip("takes minutes: PEER_TEST_TIER=long")
 	}

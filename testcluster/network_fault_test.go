@@ -20,7 +20,7 @@ import (
 
 func membersNamed(name string) api.MembersQuery { return api.MembersQuery{Name: name} }
 
-func TestOneWayDropFailsNoMember(t *testing.T) {
+func TestOneWayPacketLossMarksNoMemberFailed(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(6)
 		w.Whole(nodes, 5*time.Second)
@@ -40,7 +40,7 @@ func TestOneWayDropFailsNoMember(t *testing.T) {
 
 // A switch fails three times. All members are equally affected, so none is damped and all return as
 // soon as the switch does.
-func TestRepeatedSwitchFailureDampsNoMember(t *testing.T) {
+func TestRepeatedSwitchFailureMarksNoMemberAsFlapping(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 5*time.Second)
@@ -61,7 +61,7 @@ func TestRepeatedSwitchFailureDampsNoMember(t *testing.T) {
 
 // No member is declared failed at 10% or 20% packet loss. For comparison, bare memberlist fails 1
 // to 3 of 32 members in ten minutes at 20%.
-func TestLossyNetwork(t *testing.T) {
+func TestNoMemberIsDeclaredFailedOnALossyNetwork(t *testing.T) {
 	slow.Search(t)
 	slow.LargeSimulation(t)
 	for _, loss := range []float64{0.10, 0.20} {
@@ -96,7 +96,7 @@ func lossy(w *World, loss float64) int {
 }
 
 // With 10% packet loss, most drains still reach every member within a second.
-func TestDrainsOnLossyNetwork(t *testing.T) {
+func TestDrainsSpreadQuicklyOnALossyNetwork(t *testing.T) {
 	slow.Search(t)
 	slow.Simulation(t)
 	runInWorlds(t, func(w *World) {
@@ -129,7 +129,7 @@ func TestDrainsOnLossyNetwork(t *testing.T) {
 }
 
 // Repeatedly resetting every stream between peers changes no view.
-func TestStreamResetsChangeNoView(t *testing.T) {
+func TestTCPResetsDoNotChangeMembership(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(8)
 		w.Whole(nodes, 5*time.Second)

@@ -35,7 +35,7 @@ var oneWayFaults = []fault{
 
 // A member with one-way packet loss leaves rotation once and, when it has been healthy for long
 // enough, returns once. No healthy member is suspected because of it.
-func TestHalfBrokenMember(t *testing.T) {
+func TestHalfBrokenMemberLeavesRotationAndReturnsOnce(t *testing.T) {
 	slow.Simulation(t)
 	defer t.Parallel() // the real-time subtests run in parallel with other tests
 	for _, f := range oneWayFaults {
@@ -64,7 +64,7 @@ func TestHalfBrokenMember(t *testing.T) {
 
 // A rack loses all inbound traffic, twice. Its three hosts still hear one another and declare the
 // rest dead. The rest receive those verdicts and must ignore them.
-func TestVerdictsOfRackWithInboundLossAreIgnored(t *testing.T) {
+func TestFailureReportsFromARackWithInboundLossAreIgnored(t *testing.T) {
 	slow.Simulation(t)
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(16)

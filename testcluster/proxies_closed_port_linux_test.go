@@ -63,7 +63,7 @@ func TestProxiesAvoidAClosedPort(t *testing.T) {
 
 // A server reloads by replacing its processes while its port stays open. Its health changes to
 // warning only when the server really stops.
-func TestReloadCausesNoWarning(t *testing.T) {
+func TestServerReloadKeepsItsHealthPassing(t *testing.T) {
 	slow.Full(t)
 	// Both servers respond with the ID of the worker process.
 	files := map[string]string{

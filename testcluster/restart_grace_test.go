@@ -92,7 +92,7 @@ func TestStoppedAgentsInstancesAreALastResort(t *testing.T) {
 
 // An agent restarts without web and with a critical check for db. The other agents keep both
 // instances as a last resort, even though nothing queried them while the agent was down.
-func TestGraceContinuesAfterAgentReturns(t *testing.T) {
+func TestInstancesStayALastResortAfterTheirAgentRestarts(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		nodes := startGraceCluster(w)
 		nodes[2].Stop()

@@ -204,7 +204,7 @@ func TestSilentPeerIsDeclaredUnreachable(t *testing.T) {
 	}, realInCI(networkWorlds))
 }
 
-func TestStoppedPeerComesBack(t *testing.T) {
+func TestPausedMemberIsAliveAgainAfterResuming(t *testing.T) {
 	slow.Simulation(t)
 	for _, stop := range []time.Duration{2 * time.Second, 4500 * ms, 30 * time.Second, time.Hour} {
 		t.Run(stop.String(), func(t *testing.T) {
@@ -213,7 +213,7 @@ func TestStoppedPeerComesBack(t *testing.T) {
 	}
 }
 
-func TestStoppedProcessComesBack(t *testing.T) {
+func TestPausedProcessIsAliveAgainAfterSIGCONT(t *testing.T) {
 	runInWorlds(t, func(w *World) { pauseScenario(w, 3*time.Second) }, namespacesOnly)
 }
 
@@ -254,7 +254,7 @@ func pauseScenario(w *World, stop time.Duration) {
 	}
 }
 
-func TestGracefulLeave(t *testing.T) {
+func TestGracefulLeaveIsSeenByAllMembers(t *testing.T) {
 	runInWorlds(t, func(w *World) {
 		nodes := w.StartMany(5)
 		w.Whole(nodes, 5*time.Second)

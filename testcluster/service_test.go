@@ -43,7 +43,7 @@ func (p *program) serve(w *World, n *Node) {
 
 // All ten hosts remove an instance from rotation within a second of it becoming unhealthy, and
 // restore it within a second of its recovery.
-func TestUnhealthyIsOutOfRotationEverywhere(t *testing.T) {
+func TestUnhealthyInstanceLeavesRotationEverywhere(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		var nodes []*Node
 		programs := map[string]*program{}

@@ -157,7 +157,7 @@ func (f *shardCluster) awaitBalanced(since time.Time, nodes []*Node, within time
 }
 
 // Each change moves few shards, and leaves none without an owner for long.
-func TestShardsMoveLittleOnEachChange(t *testing.T) {
+func TestFewShardsMoveWhenCandidatesChange(t *testing.T) {
 	for _, size := range []struct{ shards, hosts int }{{12, 4}, {64, 5}, {1000, 30}} {
 		t.Run(fmt.Sprintf("shards=%d,hosts=%d", size.shards, size.hosts), func(t *testing.T) {
 			if size.hosts > 5 && !long() {

@@ -189,10 +189,10 @@ func (o *operators) known(w *World, nodes []*Node) error {
 	return nil
 }
 
-// TestSoak injects rounds of random, sometimes overlapping faults. The cluster must converge after
+// TestSoakConvergesWithoutLeaksUnderRandomFaults injects rounds of random, sometimes overlapping faults. The cluster must converge after
 // each round, and leak no goroutines or memory. PEER_TEST_SEED repeats the same faults, but
 // simultaneous events may still happen in a different order.
-func TestSoak(t *testing.T) {
+func TestSoakConvergesWithoutLeaksUnderRandomFaults(t *testing.T) {
 	slow.Search(t)
 	slow.Simulation(t)
 	lasts := scenarioDuration(time.Hour, 7*24*time.Hour)

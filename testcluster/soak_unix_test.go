@@ -15,9 +15,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// TestSoakOfProcesses runs TestSoak with real binaries for the duration in PEER_TEST_SOAK. It also
+// TestSoakOfProcessesConvergesUnderRandomFaults runs TestSoakConvergesWithoutLeaksUnderRandomFaults with real binaries for the duration in PEER_TEST_SOAK. It also
 // has all hosts contend for one lock, and injects Redis faults.
-func TestSoakOfProcesses(t *testing.T) {
+func TestSoakOfProcessesConvergesUnderRandomFaults(t *testing.T) {
 	lasts, err := time.ParseDuration(cmp.Or(os.Getenv("PEER_TEST_SOAK"), "0s"))
 	if err != nil {
 		t.Fatal("PEER_TEST_SOAK is invalid:", err)

@@ -20,7 +20,7 @@ import (
 // Three hosts are upgraded from the last release one at a time, and then rolled back, while a lock
 // has a holder and a waiter. No member is declared failed, services and locks stay visible, and
 // waiters of both versions are served in order.
-func TestUpgradeAndBack(t *testing.T) {
+func TestUpgradeAndRollbackKeepServicesAndLocks(t *testing.T) {
 	slow.Test(t)
 	upgradeAndBack(t, testcluster.LastRelease())
 }

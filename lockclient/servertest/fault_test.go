@@ -142,7 +142,7 @@ func TestRedisDataLossKeepsTheWaiterAndFencesIncreasing(t *testing.T) {
 
 // Redis restarts immediately without its data. The quiet period delays the next grant until the old
 // holder's lease has ended.
-func TestQuietAfterStartOutlastsTheOldLease(t *testing.T) {
+func TestNoLockIsGrantedAfterRedisRestartUntilTheOldLeaseExpires(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	w := locktest.Env{T: t, Redis: testredis.Start(t), TTL: 2 * time.Second}

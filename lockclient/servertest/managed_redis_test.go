@@ -408,7 +408,7 @@ func useEveryFeature(t *testing.T, config func(right string) lockclient.Config) 
 }
 
 // A client keeps its lock while the CA, its certificate and its password are replaced.
-func TestManagedSecretsReplaced(t *testing.T) {
+func TestManagedRedisKeepsLocksDuringSecretRotation(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	locktest.StartRedis(t).Need("7.0")
@@ -459,12 +459,12 @@ func TestManagedSecretsReplaced(t *testing.T) {
 // The managed Redis tests and the manual's steps also pass with Valkey.
 func TestValkeyPassesManagedAndManualTests(t *testing.T) {
 	slow.Full(t) // not parallel, like TestManagedRedisSupportsEveryFeature
-	runWithServer(t, "valkey-server", "^Test(Managed|ManualSteps)", "TestManagedSecretsReplaced")
+	runWithServer(t, "valkey-server", "^Test(Managed|ManualSteps)", "TestManagedRedisKeepsLocksDuringSecretRotation")
 }
 
 func TestRedis6PassesTheManualSteps(t *testing.T) {
 	slow.Full(t)
-	runWithServer(t, "redis6-server", "^TestManualSteps", "TestManualStepsForSentinel")
+	runWithServer(t, "redis6-server", "^TestManualSteps", "TestManualStepsForSentinelSurviveRedisCrashes")
 }
 
 // runWithServer runs the tests that match pattern with program in the place of redis-server. The test

@@ -135,7 +135,7 @@ func TestManualStepsForOneServerSurviveRedisCrashes(t *testing.T) {
 	}
 }
 
-func TestManualStepsForSentinel(t *testing.T) {
+func TestManualStepsForSentinelSurviveRedisCrashes(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	primary := startWithData(t)

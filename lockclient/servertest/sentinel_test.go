@@ -396,7 +396,7 @@ func TestFrozenSentinelDelaysClientsOnlyBriefly(t *testing.T) {
 }
 
 // QuietAfterStart applies only to the primary's uptime, because a Sentinel stores no locks.
-func TestQuietAfterStartIgnoresSentinelUptime(t *testing.T) {
+func TestStartupQuietPeriodIgnoresSentinelUptime(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	primary := locktest.StartRedis(t)

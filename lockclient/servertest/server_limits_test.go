@@ -39,7 +39,7 @@ func refusedWith(t *testing.T, c *lockclient.Client, cause lockclient.Cause, wor
 }
 
 // Reaching maxclients is reported as CauseClients rather than as a broken connection.
-func TestTooManyClientsReportsCauseClients(t *testing.T) {
+func TestRedisClientLimitIsReportedAsTheErrorCause(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := locktest.StartRedis(t, "--maxclients", "3")
@@ -80,7 +80,7 @@ func TestTooManyClientsReportsCauseClients(t *testing.T) {
 	t.Errorf("locking failed after the other clients disconnected: %v", err)
 }
 
-func TestNoSuchDatabaseReportsCauseDatabase(t *testing.T) {
+func TestMissingDatabaseIsReportedAsTheErrorCause(t *testing.T) {
 	t.Parallel()
 	s := locktest.StartRedis(t)
 	refusedWith(t, s.Client(t, func(cfg *lockclient.Config) { cfg.URL += "/99" }), lockclient.CauseDatabase, "no database with this number", "redis url")

@@ -61,7 +61,7 @@ func TestAnnouncementLivesAsLongAsItsProcess(t *testing.T) {
 	})
 }
 
-func TestExceptionEndsAnAnnouncementAsACrash(t *testing.T) {
+func TestExceptionMarksTheInstanceCritical(t *testing.T) {
 	inEach(t, []string{"python", "asyncio"}, func(h *host) {
 		h.announce().call("raise", "error LockLost without a fix")
 		h.awaitHealth("critical")

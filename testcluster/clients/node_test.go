@@ -64,7 +64,7 @@ func (h *host) runTool(name string, args ...string) {
 	}
 }
 
-func TestNodePackage(t *testing.T) {
+func TestNodePackageLoadsAndSupportsSignalsAndBatches(t *testing.T) {
 	inNodeProject(t, func(h *host) { h.runTool("node", "package.mjs") })
 }
 

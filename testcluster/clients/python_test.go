@@ -23,7 +23,7 @@ func TestLockAtImportIsRenewed(t *testing.T) {
 
 // On exit, asyncio.run cancels all tasks, including the client's own. The instance must still be
 // deregistered.
-func TestCancellingAllTasksEndsAnAnnouncementInOrder(t *testing.T) {
+func TestCancellingAllTasksDeregistersTheInstance(t *testing.T) {
 	inEach(t, asyncio, func(h *host) {
 		h.drive("cancel-all").expect("aborted")
 		if got := h.health(); got != "" {

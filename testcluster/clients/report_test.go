@@ -122,7 +122,7 @@ func TestAllInstancesAreOfferedIfAllFail(t *testing.T) {
 	})
 }
 
-func TestFastestAvoidsAnInstanceReportedAsSlow(t *testing.T) {
+func TestFastestPolicyAvoidsASlowInstance(t *testing.T) {
 	slow.Full(t)
 	inEach(t, guides, func(h *host) {
 		h.startWeb("a", http.StatusOK, 10*time.Millisecond)
@@ -141,7 +141,7 @@ func TestFastestAvoidsAnInstanceReportedAsSlow(t *testing.T) {
 }
 
 // One of three servers freezes under ten calls a second, until its check takes it out of rotation.
-func TestFrozenServerFailsNoCallOfTheRecipe(t *testing.T) {
+func TestDocumentedCallerSurvivesAHungServer(t *testing.T) {
 	slow.Full(t)
 	inEach(t, guides, func(h *host) {
 		const responseTime = 300 * time.Millisecond

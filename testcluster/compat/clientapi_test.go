@@ -20,7 +20,7 @@ const (
 // clientReleases are the releases that have the client packages: v0.6.0 and later.
 var clientReleases = testcluster.Releases[5:]
 
-func TestClientAPI(t *testing.T) {
+func TestClientAPIStaysCompatibleWithReleases(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for part, command := range map[string][]string{
@@ -43,7 +43,7 @@ func TestClientAPI(t *testing.T) {
 
 // A type may change as long as existing programs still type-check. A textual comparison of the
 // declarations cannot show that, so the test runs the real type checkers.
-func TestClientTypes(t *testing.T) {
+func TestClientTypesStillAcceptExistingPrograms(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	t.Run("python", func(t *testing.T) {

@@ -161,7 +161,7 @@ func compare(accepted, prefix string, breaks map[string]string) (complaints []st
 	return complaints
 }
 
-func TestCompare(t *testing.T) {
+func TestCompareReportsOnlyBreakingChanges(t *testing.T) {
 	was := facts{"flag a": {"requires x"}, "field b": {"always", "string"}}
 	for _, c := range []struct {
 		name, accepted string

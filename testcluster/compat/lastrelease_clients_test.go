@@ -65,15 +65,15 @@ func inEveryClient(tests ...string) []string {
 // importByName makes the release's driver import the package as users do.
 var importByName = edit{clientsDir + "/testdata/driver.mjs", `"../../../agent/api/node/index.js"`, `"@peerhq/client"`}
 
-// TestLastReleaseClients runs the last release's Python and Node programs, including those in its
+// TestLastReleaseClientsStillWork runs the last release's Python and Node programs, including those in its
 // README and manual, against the packages and the agent of this tree.
-func TestLastReleaseClients(t *testing.T) {
+func TestLastReleaseClientsStillWork(t *testing.T) {
 	slow.Test(t)
 	runClientTests(t, repoRoot, filterDifferences(readDifferences(t), difference.isOfClients))
 }
 
 // Applications keep the packages that they have installed when the agent is upgraded.
-func TestLastReleaseInstalledClients(t *testing.T) {
+func TestLastReleaseInstalledClientsStillWork(t *testing.T) {
 	slow.Test(t)
 	runClientTests(t, testcluster.LastRelease().Source(t), nil)
 }

@@ -51,13 +51,13 @@ var patches = []edit{
 	{commandDir + "/main_test.go", "slow.FullEnabled() && took > limit", "slow.FullEnabled() && false"},
 }
 
-// TestLastReleaseCommand runs the last release's scripts, and its tests of lock, elect and
+// TestLastReleaseCommandTestsStillPass runs the last release's scripts, and its tests of lock, elect and
 // watch, against the binary of this tree. The agents and lock clients that those tests start in
 // their own process are the release's, so this also tests the two versions together.
 // testdata/differences.txt lists the accepted differences.
 //
 // The test is not parallel, so that the other tests of this package do not delay it.
-func TestLastReleaseCommand(t *testing.T) {
+func TestLastReleaseCommandTestsStillPass(t *testing.T) {
 	slow.Test(t)
 	source := testcluster.LastRelease().Source(t)
 	env := envWithPeer(t, testenv.Binary(t))

@@ -138,7 +138,7 @@ func filterDifferences(differences []difference, keep func(difference) bool) []d
 	return slices.DeleteFunc(slices.Clone(differences), func(d difference) bool { return !keep(d) })
 }
 
-func TestLastReleaseDifferencesFormat(t *testing.T) {
+func TestLastReleaseDifferencesFormatIsValidated(t *testing.T) {
 	readDifferences(t)
 
 	got, err := parseDifferences("# comment\n\nwording: why\ntest: A B\nfile: f\n- a\n- \tb\n+ c\n\ncorrected: why\ntest: C\nfile: g\n- d")

@@ -39,10 +39,10 @@ func main() {
 }
 `
 
-// TestLastReleaseExamples compiles the Examples of the last release's public packages against
+// TestLastReleaseExamplesStillPass compiles the Examples of the last release's public packages against
 // the packages of this tree, and checks their output. They become one program, because linking
 // takes longer than running them. testdata/differences.txt lists the accepted differences.
-func TestLastReleaseExamples(t *testing.T) {
+func TestLastReleaseExamplesStillPass(t *testing.T) {
 	slow.Test(t)
 	source := testcluster.LastRelease().Source(t)
 	build := func(edits []edit) testProgram {

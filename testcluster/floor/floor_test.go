@@ -136,10 +136,10 @@ func (s scenario) handicapIn(env environment) time.Duration {
 	return 0
 }
 
-// TestEnvironments runs, in each environment, the scenarios that do not depend on memberlist's
+// TestChangesReachMembersInEveryNetworkEnvironment runs, in each environment, the scenarios that do not depend on memberlist's
 // probe order: changes that a member sends directly, and blocked UDP, which heartbeats detect.
 // Faults that are detected by a timeout are covered by seeded scenarios in cluster/internal/core.
-func TestEnvironments(t *testing.T) {
+func TestChangesReachMembersInEveryNetworkEnvironment(t *testing.T) {
 	slow.Test(t)
 	direct := []string{"leave", "tags", "health, 10 services", "message", "warning"}
 	for _, env := range environments {
@@ -158,7 +158,7 @@ func TestEnvironments(t *testing.T) {
 	}
 }
 
-func TestFloor(t *testing.T) {
+func TestFloorPeerIsNoWorseThanBareMemberlist(t *testing.T) {
 	slow.Search(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // the heap is small
 	results := map[string]cell{}

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/testcluster/memfs"
 )
 
-func TestMemFS(t *testing.T) {
+func TestMemFSStoresFilesAndReportsDiskErrors(t *testing.T) {
 	m := new(memfs.FS)
 	if _, err := m.ReadFile("/d/f"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("read a missing file: %v, want ErrNotExist", err)

@@ -120,7 +120,7 @@ func wantElapsed(t testing.TB, start time.Time, d time.Duration) {
 	}
 }
 
-func TestConnConformance(t *testing.T) {
+func TestSimulatedConnSatisfiesTheNetConnContract(t *testing.T) {
 	slow.Test(t)
 	// In real time: these tests use wall-clock races on purpose.
 	for _, link := range []memnet.Link{{}, {Latency: 100 * time.Microsecond, Jitter: 100 * time.Microsecond}} {
@@ -289,7 +289,7 @@ func TestStreamDeliversInOrderAndSupportsHalfClose(t *testing.T) {
 	})
 }
 
-func TestDial(t *testing.T) {
+func TestDialHasTheRightErrorAndDelayForEachFault(t *testing.T) {
 	const latency = 5 * ms
 	tests := []struct {
 		name  string
@@ -514,7 +514,7 @@ func TestRefusingLinkResetsOpenStreams(t *testing.T) {
 	})
 }
 
-func TestResetStreams(t *testing.T) {
+func TestResetStreamsFailsReadsAtBothEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := twoHosts(memnet.Link{Latency: ms})
 		c, s := connect(t, a, b)

@@ -10,7 +10,7 @@ import (
 	"github.com/miekg/dns"
 )
 
-// The servers that TestQuickRestarts runs beside the example. All but nginx serve testdata/shop.py.
+// The servers that TestQuickRestartsFailNoRequest runs beside the example. All but nginx serve testdata/shop.py.
 var (
 	web   = service{name: "web", port: "8080"}   // has a single instance
 	shop  = service{name: "shop", port: "8003"}  // recycles its workers every few seconds

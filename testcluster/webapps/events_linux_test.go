@@ -54,8 +54,8 @@ func events() []event {
 	return append(all, event{name: "a restart of Redis", inject: restartRedis, service: services[0]})
 }
 
-// TestWebExample prints the table of events and failed requests. All timings are the defaults.
-func TestWebExample(t *testing.T) {
+// TestWebExampleKeepsServingDuringFaults prints the table of events and failed requests. All timings are the defaults.
+func TestWebExampleKeepsServingDuringFaults(t *testing.T) {
 	slow.Full(t)
 	testcluster.Namespaces(t, func(w *testcluster.World) {
 		s := startSite(w)

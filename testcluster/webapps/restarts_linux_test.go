@@ -35,9 +35,9 @@ type restart struct {
 	pause  time.Duration // between the stop and the start
 }
 
-// TestQuickRestarts restarts the agents and Redis under load, while workers are being replaced. No
+// TestQuickRestartsFailNoRequest restarts the agents and Redis under load, while workers are being replaced. No
 // request may fail, except for those that a caller exempts. All timings are the defaults.
-func TestQuickRestarts(t *testing.T) {
+func TestQuickRestartsFailNoRequest(t *testing.T) {
 	slow.Full(t)
 	requirePrograms(t, "nginx", "jq")
 	testcluster.Namespaces(t, func(w *testcluster.World) {

@@ -37,7 +37,7 @@ func expectLine(t *testing.T, lines []string, want string) {
 	t.Errorf("no completion begins with %q; completions: %q", want, lines)
 }
 
-func TestZshCompletion(t *testing.T) {
+func TestZshCompletionOffersCommandsAndFlags(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	// zsh's completion system needs a terminal, so stubs print the candidates that it would receive.
@@ -52,7 +52,7 @@ func TestZshCompletion(t *testing.T) {
 	expectLine(t, script(`peer lock demo -- touch x`), "normal touch x")
 }
 
-func TestFishCompletion(t *testing.T) {
+func TestFishCompletionOffersCommandsAndFlags(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	script := func(line string) []string {

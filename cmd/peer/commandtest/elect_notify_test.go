@@ -94,7 +94,7 @@ func TestElectIsReadyWithoutAgent(t *testing.T) {
 
 // Programs ping the systemd watchdog only if WATCHDOG_PID is unset or matches their own PID, so
 // peer unsets the variable for COMMAND.
-func TestElectUnsetsWatchdogPIDSoCommandCanPingSystemd(t *testing.T) {
+func TestLockUnsetsWatchdogPIDSoCommandCanPingSystemd(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, testredis.StartAny(t), "job", "--", "sh", "-c", `echo "${WATCHDOG_PID-unset} $WATCHDOG_USEC"`)
 	runInFakeUnit(t, p)

@@ -568,7 +568,7 @@ func TestExamplePrometheusDiscoversItsTargets(t *testing.T) {
 	}
 }
 
-func TestExamplePrometheusWithConsulDiscovery(t *testing.T) {
+func TestExamplePrometheusWithConsulDiscoveryFindsTargets(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	binary, err := os.ReadFile(requireTool(t, "prometheus"))

@@ -323,7 +323,7 @@ func TestLockTimeoutDoesNotRunCommand(t *testing.T) {
 	}
 }
 
-func TestLockExitStatusForRedisErrors(t *testing.T) {
+func TestLockExitStatusIdentifiesTheRedisError(t *testing.T) {
 	t.Parallel()
 	p := peerLock(t, nil, "demo", "--", "true")
 	if got := p.run(); got != 69 || !strings.Contains(p.errOut.String(), "no Redis is configured") {

@@ -119,7 +119,7 @@ func TestPackageFileListMatchesThePackagingDirectory(t *testing.T) {
 
 // bash completes the candidates that peer prints. After `--` it must not call peer, because that
 // command line would run a command.
-func TestBashCompletion(t *testing.T) {
+func TestBashCompletionOffersWhatPeerPrints(t *testing.T) {
 	testenv.NeedsUnix(t, "a shell")
 	bash, err := exec.LookPath("bash")
 	if err != nil {

@@ -211,7 +211,7 @@ func (s *session) normalizedTranscript() string {
 }
 
 // The transcript of a locking session matches its golden file.
-func TestLockSession(t *testing.T) {
+func TestLockSessionMatchesGoldenFile(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := newSession(t)

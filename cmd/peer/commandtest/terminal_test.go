@@ -566,7 +566,7 @@ func TestCommandThatSurvivesHangupKeepsTheLock(t *testing.T) {
 	}
 }
 
-func TestColoursOnTerminalsOnly(t *testing.T) {
+func TestOnlyTerminalsGetColour(t *testing.T) {
 	t.Parallel()
 	for env, want := range map[string]bool{"": true, "NO_COLOR=1": false, "TERM=dumb": false} {
 		cmd := exec.Command("peer", "config", "show", "--origin")

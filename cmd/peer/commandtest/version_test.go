@@ -6,7 +6,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cli"
 )
 
-func TestVersionOf(t *testing.T) {
+func TestVersionOfCombinesSourceAndModuleVersions(t *testing.T) {
 	const commit = "20261228033632-0123456789ab"
 	for _, c := range []struct{ name, source, module, want string }{
 		{"go run or a source archive", "v0.4.0-dev", "(devel)", "v0.4.0-dev"},

@@ -29,7 +29,7 @@ func TestRemovedMembersAreParsedFromAgentLogs(t *testing.T) {
 	}
 }
 
-func TestSNMPCounter(t *testing.T) {
+func TestSNMPCounterReturnsTheNamedValueOrAnError(t *testing.T) {
 	snmp := strings.Join([]string{
 		"UdpLite: InDatagrams OutDatagrams", "UdpLite: 1 2",
 		"Udp: InDatagrams OutDatagrams", "Udp: 3 4",

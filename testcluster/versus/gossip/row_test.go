@@ -46,7 +46,7 @@ func TestTableCellShowsTheMedianAndRange(t *testing.T) {
 	}
 }
 
-func TestRatioDividesSerfsResultByOurs(t *testing.T) {
+func TestRatioIsSerfResultDividedByPeerResult(t *testing.T) {
 	for _, c := range []struct {
 		ours, serf figures
 		want       string

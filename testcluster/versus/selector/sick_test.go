@@ -174,7 +174,7 @@ var experiments = []struct {
 // This test measures the latency that 30 clients see with each balancer, at 70% load with some
 // unhealthy instances. With -draw, it runs all experiments, which takes a few minutes, prints them
 // as Markdown and draws sick.svg.
-func TestSick(t *testing.T) {
+func TestSickInstancesCauseBoundedErrorsAndLatency(t *testing.T) {
 	results := make([][]sim.Outcome, len(experiments))
 	for i, e := range experiments {
 		if !*draw && i > 0 {

@@ -54,7 +54,7 @@ func TestRepeatedFlagsAccumulateOrWarn(t *testing.T) {
 }
 
 // Flags between NAME and `--` belong to peer, and everything after `--` belongs to the child.
-func TestFlagsAfterNameBelongToPeer(t *testing.T) {
+func TestFlagsBeforeDoubleDashAreNotPassedToTheChild(t *testing.T) {
 	app := cmdline.App{Commands: cmdline.LinkParents(&cmdline.Command{
 		Name:      "run",
 		Flags:     []cmdline.Flag{{Name: "wait"}, {Name: "shared", Kind: cmdline.Switch}},

@@ -536,7 +536,7 @@ func TestExtendedDeadlineKeepsTheCommandRunning(t *testing.T) {
 }
 
 // A second Stop sends no second TERM, but may bring KILL forward.
-func TestSecondStopOnlyBringsKILLForward(t *testing.T) {
+func TestSecondStopCanAdvanceButNotDelaySIGKILL(t *testing.T) {
 	t.Parallel()
 	out := filepath.Join(t.TempDir(), "out")
 	g, err := run(t, `trap 'echo term >>`+out+`' TERM; echo ready >`+out+`; while :; do sleep 0.02; done`, func(c *guard.Config) { c.Grace = time.Minute })

@@ -19,7 +19,7 @@ import (
 const unusedPID = 1 << 30
 
 // The guard wakes up when a signal is due, and polls only for changes that it is not notified of.
-func TestSleepDuration(t *testing.T) {
+func TestGuardSleepsUntilTheNextSignalOrPollIsDue(t *testing.T) {
 	const past, far = 0, 1 << 62
 	for name, c := range map[string]struct {
 		s    supervisor

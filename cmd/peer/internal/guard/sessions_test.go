@@ -11,7 +11,7 @@ import (
 
 // Each step is an event and the tree at that time, as "PID<PARENT/SESSION", with "z" after a zombie.
 // The guard is process 1, the command is process 2 in session 0, and the killed orphan is process 5.
-func TestSessionsOfJobsEndWithTheCommandButDaemonsSurvive(t *testing.T) {
+func TestChildSessionsEndWithTheCommandButDaemonsSurvive(t *testing.T) {
 	for name, tt := range map[string]struct {
 		steps []string
 		want  []int // the processes of the last tree that end with the command

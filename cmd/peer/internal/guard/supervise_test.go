@@ -64,7 +64,7 @@ func TestOrphanExitIsNotMistakenForCommandExit(t *testing.T) {
 }
 
 // A suspended guard must not keep a command alive, so Kill and Extend both resume the guard.
-func TestKillAndExtendResumeASuspendedGuard(t *testing.T) {
+func TestSuspendedGuardIsResumedByKillOrExtendCalls(t *testing.T) {
 	t.Parallel()
 	for name, end := range map[string]func(*guard.Guard){
 		"Kill":   (*guard.Guard).Kill,
@@ -143,7 +143,7 @@ func TestStopKillsDaemonsAfterTheCommandExits(t *testing.T) {
 	}
 }
 
-func TestConfigAllStopsDaemons(t *testing.T) {
+func TestDaemonsAreStoppedIfTheAllOptionIsSet(t *testing.T) {
 	t.Parallel()
 	g, dir := startWithoutTimeouts(t, `setsid sh -c 'echo $$ >$D/daemon; exec sleep 60' & until test -s $D/daemon; do sleep 0.01; done`, true)
 	if r := result(t, g); r != (guard.Result{}) || alive(pidIn(t, dir+"/daemon")) {
@@ -153,7 +153,7 @@ func TestConfigAllStopsDaemons(t *testing.T) {
 
 // Processes left behind by the command are killed at the deadline, however long the grace period
 // is.
-func TestLeftoverIsKilledAtTheDeadline(t *testing.T) {
+func TestLeftoverProcessIsKilledAtTheDeadline(t *testing.T) {
 	t.Parallel()
 	for prefix, all := range map[string]bool{"": false, "setsid": true} {
 		g, dir := startWithoutTimeouts(t, prefix+leftover, all)
@@ -166,7 +166,7 @@ func TestLeftoverIsKilledAtTheDeadline(t *testing.T) {
 	}
 }
 
-func TestExitedFiresBeforeLeftoverProcessesExit(t *testing.T) {
+func TestCommandExitIsReportedBeforeLeftoverProcessesExit(t *testing.T) {
 	t.Parallel()
 	g, dir := startWithoutTimeouts(t, leftover, false)
 	mustReturn(t, "the wait for Exited", func() { <-g.Exited() })

@@ -32,7 +32,7 @@ func posts(all ...string) (lock api.Lock) {
 	return lock
 }
 
-func TestDecide(t *testing.T) {
+func TestDecidePicksASuccessorOrExplainsWhyNot(t *testing.T) {
 	three := heldBy("a", 1, "b", "c")
 	plain := posts("a=eligible")
 	for name, c := range map[string]struct {

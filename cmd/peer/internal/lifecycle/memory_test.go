@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestLimitMemory(t *testing.T) {
+func TestLimitMemoryAppliesOnlyIfGOMEMLIMITIsUnset(t *testing.T) {
 	const initial = 1 << 30
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(initial))
 	for variable, want := range map[string]int64{"": 400 << 20, "1GiB": initial, "off": initial} {

@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/internal/restart"
 )
 
-func TestAcrossRestart(t *testing.T) {
+func TestCallIsRetriedOnlyWhileTheAgentMayBeRestarting(t *testing.T) {
 	refused := &api.UnreachableError{Err: syscall.ECONNREFUSED}
 	notJoined := api.KindNotJoined.Problem("", "")
 	noMatch := api.KindNoMatch.Problem("", "")

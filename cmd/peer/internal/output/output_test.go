@@ -16,7 +16,7 @@ func TestFormatDuration(t *testing.T) {
 	}
 }
 
-func TestSanitizeAndCell(t *testing.T) {
+func TestTerminalTextAndTableCellsAreSanitized(t *testing.T) {
 	for in, want := range map[string]string{
 		"a\x1b[31mb\x07": "a[31mb", "a\u202eb": "ab", "a\xffb": "ab", "a\tb": "a\tb", "ü": "ü", "\u009b1m": "1m",
 	} {

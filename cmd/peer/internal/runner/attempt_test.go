@@ -137,9 +137,9 @@ func (g stageGuard) Done() <-chan struct{}              { return g.s.done }
 func (g stageGuard) Result() (guard.Result, error)      { return g.s.result, nil }
 func (g stageGuard) Dismiss()                           { g.s.note("dismiss") }
 
-// For each way that a run can end, TestRun checks the sequence of calls to the guard and the lock,
+// For each way that a run can end, TestAttemptReportsExitStatusAndHistoryForEachOutcome checks the sequence of calls to the guard and the lock,
 // the exit status and the history entry.
-func TestRun(t *testing.T) {
+func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 	planned := guard.Result{Planned: true}
 	for name, tt := range map[string]struct {
 		role   role

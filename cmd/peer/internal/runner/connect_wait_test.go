@@ -33,7 +33,7 @@ func (l scriptedLocker) Acquire(_ context.Context, _ locker.Request, o locker.Ob
 	return stageHold{}, nil
 }
 
-func TestConnectWaitLimitsRetriesWhileRedisIsDown(t *testing.T) {
+func TestConnectWaitOptionLimitsRetriesWhileRedisIsDown(t *testing.T) {
 	down := &lockclient.UnavailableError{Cause: lockclient.CauseRefused, Err: errors.New("no")}
 	held := &lockclient.HeldError{Name: "demo"}
 	// until makes the locker return first until d has elapsed, and second after that.

@@ -25,7 +25,7 @@ func (w *writeRecorder) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func TestCopyLines(t *testing.T) {
+func TestCopyLinesSplitsAtNewlinesAndAtTheLengthLimit(t *testing.T) {
 	full := strings.Repeat("x", maxLine)
 	for name, c := range map[string]struct {
 		text string

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 )
 
-func TestExitSignal(t *testing.T) {
+func TestExitSignalReportsOnlyASignalThatEndedTheCommand(t *testing.T) {
 	const hup, term = syscall.SIGHUP, syscall.SIGTERM
 	crashed := exit.WithCode(1, nil)
 	for name, c := range map[string]struct {

@@ -11,7 +11,7 @@ import (
 )
 
 // A large input does not block peer, whether or not COMMAND reads it.
-func TestLargeInputDoesNotBlock(t *testing.T) {
+func TestLargeStdinForCommandDoesNotBlockWatch(t *testing.T) {
 	body := bytes.Repeat([]byte("x"), 1<<20)
 	for _, read := range []bool{true, false} {
 		in, err := openStdinPipe()

@@ -59,13 +59,13 @@ func TestFirstLeaderIsReadyWhenCommandSaysSo(t *testing.T) {
 	s.expect(time.Hour, pings(1))
 }
 
-func TestReadyAtStartSendsReadyWithoutWaitingForCommand(t *testing.T) {
+func TestReadyAtStartOptionNotifiesWithoutWaitingForCommand(t *testing.T) {
 	s := newStateDriver(t, Config{ReadyAtStart: true})
 	s.run("mail")
 	s.expect(0, "READY=1|STATUS=leads mail, fence 7|WATCHDOG=1")
 }
 
-func TestSlowElectionLeavesReadinessToCommand(t *testing.T) {
+func TestLeaderElectedLateWaitsForCommandToSendReady(t *testing.T) {
 	s := newStateDriver(t, Config{})
 	s.expect(5*time.Second, "STATUS=standby for mail|"+pings(6))
 	s.run("mail")
