@@ -57,7 +57,7 @@ func TestChangeIsVisibleAsSoonAsItsCallReturns(t *testing.T) {
 				t.Fatalf("the effect of %s is already visible before the call", step.name)
 			}
 			if err := step.change(); err != nil {
-				t.Fatalf("%s: %v", step.name, err)
+				t.Fatalf("calling %s failed: %v", step.name, err)
 			}
 			if !step.visible() {
 				t.Errorf("%s returned, but its effect is not visible yet", step.name)

@@ -54,7 +54,7 @@ func benchEvents(b *testing.B, together int) {
 			}
 		}
 		if v := c.View(); len(v.Members) != n {
-			b.Fatalf("%d members, want %d", len(v.Members), n)
+			b.Fatalf("the view has %d members, want %d", len(v.Members), n)
 		}
 	})
 }
@@ -78,7 +78,7 @@ func BenchmarkHealth(b *testing.B) {
 			c.publisher.queue = c.publisher.queue[:0]
 		}
 		if held, _ := c.loop.core.Body(id); held != number {
-			b.Fatalf("record %d, want %d", held, number)
+			b.Fatalf("record version after the patches = %d, want %d", held, number)
 		}
 	})
 }
@@ -121,7 +121,7 @@ func BenchmarkLearn(b *testing.B) {
 				d.MergeRemoteState(state, true)
 			})
 			if got := len(c.View().Members); got != n {
-				b.Fatalf("%d members, want %d", got, n)
+				b.Fatalf("the view has %d members after the merge, want %d", got, n)
 			}
 			runtime.ReadMemStats(&after)
 			peak = after.HeapAlloc - before.HeapAlloc

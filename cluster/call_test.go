@@ -36,7 +36,7 @@ func TestNewcomerReceivesEventWithItsAge(t *testing.T) {
 				}
 			}
 			if calls != 1 {
-				t.Errorf("%s: %d events, want 1", tt.p.Self().Name, calls)
+				t.Errorf("member %s received %d Called events, want 1", tt.p.Self().Name, calls)
 			}
 		}
 	})
@@ -96,7 +96,7 @@ func TestEventSentJustBeforeLeaveIsDelivered(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, p := range ps {
 			if !slices.ContainsFunc(p.events(), func(e cluster.Event) bool { return e.Type == cluster.Called }) {
-				t.Errorf("%s never got the event", p.cfg.Name)
+				t.Errorf("member %s never received the event that was sent just before Leave", p.cfg.Name)
 			}
 		}
 	})
@@ -116,7 +116,7 @@ func TestNewcomerReceivesEventFromSuspectSender(t *testing.T) {
 		late := w.start("late", 100, seeds(0))
 		time.Sleep(500 * time.Millisecond)
 		ps[1].host.Resume()
-		w.within(10*time.Second, "the newcomer has the event", func() bool {
+		w.within(10*time.Second, "the new member has the event", func() bool {
 			return slices.ContainsFunc(late.events(), func(e cluster.Event) bool { return e.Type == cluster.Called })
 		})
 	})

@@ -16,7 +16,7 @@ func TestCandidatesRoundTripInRecord(t *testing.T) {
 		t.Fatalf("encodeRecord() = %d bytes, %v, want at most 13 KiB", len(b), err)
 	}
 	if r, err := decodeRecord(b); err != nil || !reflect.DeepEqual(r.Candidates, []Candidate{c}) {
-		t.Errorf("decodeRecord() = %d candidates, %v, want only candidate a, unchanged", len(r.Candidates), err)
+		t.Errorf("decodeRecord() = %d candidates, %v, want only candidate \"a\", unchanged", len(r.Candidates), err)
 	}
 	for _, text := range []string{"!", "AQ", "/////////////w"} {
 		if err := new(Claims).UnmarshalText([]byte(text)); err == nil {

@@ -230,7 +230,7 @@ func TestReplayedStreamsChangeNoView(t *testing.T) {
 		}
 		rec.mu.Unlock()
 		if len(streams) == 0 {
-			t.Fatal("no watch stream was seen")
+			t.Fatal("setup: no watch stream was recorded, want at least one to replay")
 		}
 		before := views(ps)
 		stranger := w.net.Host(ip(77))
@@ -283,7 +283,7 @@ func TestForgedVerdictsAreUndone(t *testing.T) {
 					}
 					time.Sleep(50 * time.Millisecond)
 					if len(ps[0].cfg.Keys) > 0 && !all(ps, func(p *peer) bool { return stateOf(p, "p01") == "alive" }) {
-						t.Fatal("a verdict forged without the key took effect, want p01 alive everywhere")
+						t.Fatal("a member state forged without the gossip key took effect, want p01 alive in every view")
 					}
 					w.within(5*time.Minute, "the member is alive again", func() bool {
 						return all(ps, func(p *peer) bool { return stateOf(p, "p01") == "alive" && p.View().Count(cluster.Alive) == 4 })
@@ -497,7 +497,7 @@ func TestReplayedGossipHasNoEffect(t *testing.T) {
 			}
 		}
 		if n := told.Load(); n != 3 {
-			t.Errorf("OnTold was called %d times, want 3", n)
+			t.Errorf("after the replay, the OnTold message callback has run %d times in total, want 3", n)
 		}
 	})
 }
@@ -533,7 +533,7 @@ func TestSuspicionsFromOldSessionAreIgnored(t *testing.T) {
 		before := dials.n.Load()
 		time.Sleep(time.Minute)
 		if n := dials.n.Load() - before; n > 4 {
-			t.Errorf("%d dials in a quiet minute, ten minutes after the move, want at most 4", n)
+			t.Errorf("the member dialled %d times in an idle minute, ten minutes after starting a new session, want at most 4", n)
 		}
 		for _, p := range ps {
 			p.host.Pause()
@@ -543,7 +543,7 @@ func TestSuspicionsFromOldSessionAreIgnored(t *testing.T) {
 		}
 		for _, line := range falseAccusations(ps, "mover") {
 			if strings.Contains(line, " failed ") {
-				t.Errorf("after a pause of 3.5 s: %s, want no member declared failed", line)
+				t.Errorf("pausing each member for 3.5 s caused the report \"%s\", want no member declared failed", line)
 			}
 		}
 	})
@@ -589,7 +589,7 @@ func TestMemberSurvivesForgedSuccessors(t *testing.T) {
 			}
 			time.Sleep(time.Minute)
 			if !all(ps, func(p *peer) bool { return stateOf(p, "p01") == "alive" }) {
-				t.Fatalf("after forged successor %d, p00 sees p01 as %q, want alive in every view", id, stateOf(ps[0], "p01"))
+				t.Fatalf("after a forged claim that instance %d replaced p01, p00 sees p01 as %q, want alive in every view", id, stateOf(ps[0], "p01"))
 			}
 		}
 	})

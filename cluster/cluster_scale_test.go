@@ -111,14 +111,14 @@ func scale(t *testing.T, w *world, n int) {
 		limit = wide * time.Second
 		passed = 1
 	}
-	took = w.within(limit, "at most one member is unaware of the newcomer", func() bool { return unaware() <= passed })
+	took = w.within(limit, "at most one member is unaware of the new member", func() bool { return unaware() <= passed })
 	// Members that missed the gossip catch up within a few acks.
-	took += w.within(10*time.Second, "everybody knows the newcomer", func() bool { return unaware() == 0 })
+	took += w.within(10*time.Second, "every member knows the new member", func() bool { return unaware() == 0 })
 	t.Logf("one joined: all saw it after %v", took)
 	late := ps[n]
-	took += w.within(5*time.Second, "the newcomer has joined", func() bool { return late.Stats().Joined })
+	took += w.within(5*time.Second, "the new member has joined", func() bool { return late.Stats().Joined })
 	if got := servicesKnown(late); got != offered+10 {
-		t.Errorf("the newcomer has joined with %d of %d services", got, offered+10)
+		t.Errorf("the new member reported Joined with %d of %d services known, want all", got, offered+10)
 	}
 	t.Logf("it knew all services after %v", took)
 	settle()

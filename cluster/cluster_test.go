@@ -172,11 +172,11 @@ func TestJoin(t *testing.T) {
 		ps := w.group(8)
 		start := time.Now()
 		p := w.start("late", 20, seeds(0), func(c *cluster.Config) { c.Tags = map[string]string{"zone": "a"} })
-		took := w.within(time.Second, "everybody knows the newcomer", func() bool {
+		took := w.within(time.Second, "every member knows the new member", func() bool {
 			return all(ps, func(o *peer) bool { return stateOf(o, "late") == "alive" }) && p.View().Count(cluster.Alive) == 9
 		})
 		t.Logf("join seen by all after %v", took)
-		w.within(time.Second, "everybody knows the newcomer's tags", func() bool {
+		w.within(time.Second, "every member knows the new member's tags", func() bool {
 			return all(ps, func(o *peer) bool { return o.View().Lookup("late")[0].Tags["zone"] == "a" })
 		})
 		_ = start
@@ -194,7 +194,7 @@ func TestOnlyCrashedMemberIsDeclaredFailed(t *testing.T) {
 		for _, o := range ps[:4] {
 			for _, e := range o.events() {
 				if e.Member.Name != "p04" && (e.Type == cluster.Fell || e.Type == cluster.Overdue) {
-					t.Errorf("%s reported the healthy member %s as %s, want only p04 accused", o.cfg.Name, e.Member.Name, e.Type)
+					t.Errorf("%s reported the healthy member %s as %s, want only p04 suspected or declared failed", o.cfg.Name, e.Member.Name, e.Type)
 				}
 			}
 		}
@@ -216,7 +216,7 @@ func TestLeavingMemberIsShownAsLeftNotFailed(t *testing.T) {
 		time.Sleep(time.Minute)
 		for _, o := range ps[:4] {
 			if got := stateOf(o, "p04"); got != "left/left" {
-				t.Errorf("%s sees p04 as %q a minute after it left, want left/left", o.cfg.Name, got)
+				t.Errorf("%s sees p04 as %q a minute after it left, want \"left/left\" (state/cause)", o.cfg.Name, got)
 			}
 		}
 	})
@@ -234,7 +234,7 @@ func TestHeartbeatAgeStaysWithinLimit(t *testing.T) {
 		}
 		t.Logf("oldest heartbeat among ten in two minutes: %v", worst)
 		if limit := ps[0].Stats().HeartbeatLimit; worst > limit {
-			t.Errorf("oldest heartbeat %v, want below the limit %v", worst, limit)
+			t.Errorf("age of the oldest heartbeat = %v, want less than %v", worst, limit)
 		}
 	})
 }
@@ -320,7 +320,7 @@ func TestNameConflictLeavesOnlyOriginalEligible(t *testing.T) {
 		ps := w.group(5)
 		twin := w.start("p04", 30, seeds(0))
 		everybody := append(ps[:5:5], twin)
-		w.within(2*time.Second, "everybody shows both in conflict", func() bool {
+		w.within(2*time.Second, "every view shows both instances in conflict", func() bool {
 			return all(everybody, func(o *peer) bool { return stateOf(o, "p04") == "alive/conflict alive/conflict" })
 		})
 		for _, o := range everybody {
@@ -456,7 +456,7 @@ func TestLeaveDuringCloseDoesNotPanic(t *testing.T) {
 		time.Sleep(12 * time.Millisecond)
 		ps[1].Close()
 		if p := <-panicked; p != nil {
-			t.Errorf("Leave panics: %v", p)
+			t.Errorf("Leave during Close panicked: %v", p)
 		}
 	})
 }

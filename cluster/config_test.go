@@ -40,7 +40,7 @@ func TestIgnoredFieldsAreLogged(t *testing.T) {
 	} {
 		got := testenv.DefaultLog(func() { oneOnLoopback(t, "a", nil, edit) })
 		if !strings.Contains(got, want) || (got == "") != (want == "") {
-			t.Errorf("logged %q, want %q", got, want)
+			t.Errorf("startup log = %q, want it to contain %q (no output if that is empty)", got, want)
 		}
 	}
 }

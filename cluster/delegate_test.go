@@ -37,7 +37,7 @@ func TestPushPullTransfersState(t *testing.T) {
 	b.receiver.mergeState(state)
 	b.runQueuedTasks()
 	if got := len(b.View().Members); got != 21 {
-		t.Fatalf("%d members after the merge, want 21: %v", got, b.View().Members)
+		t.Fatalf("the view has %d members after the merge, want 21; members: %v", got, b.View().Members)
 	}
 	if m := b.View().Lookup("host-00003"); len(m) != 1 || m[0].Tags["zone"] != "b" {
 		t.Errorf("host-00003 after the merge = %+v, want the tag zone=b", m)
@@ -110,7 +110,7 @@ func TestOnlyMalformedFramesAreSkipped(t *testing.T) {
 		names = append(names, m.Name)
 	}
 	if want := []string{"host-00001", "host-00002", "host-00009", "self"}; !slices.Equal(names, want) {
-		t.Fatalf("members %q, want %q", names, want)
+		t.Fatalf("members after merging a state with malformed frames = %q, want %q", names, want)
 	}
 	if m := c.View().Lookup("host-00009")[0]; !isPrintable(m.Version) {
 		t.Errorf("Version = %q, want only printable characters", m.Version)
@@ -185,7 +185,7 @@ func TestViewsStaySorted(t *testing.T) {
 		}
 	}
 	if len(v.Members) != len(c.publisher.table) {
-		t.Errorf("%d members, want %d", len(v.Members), len(c.publisher.table))
+		t.Errorf("the View has %d members, want %d as in the publisher's table", len(v.Members), len(c.publisher.table))
 	}
 	if len(before.Members) != len(old) || !slices.EqualFunc(before.Members, old, func(a, b Member) bool { return a.Instance == b.Instance && a.State == b.State }) {
 		t.Error("a published View was modified, want it immutable")
@@ -264,14 +264,14 @@ func TestNotifyAlive(t *testing.T) {
 			c.nodes.add(Instance(100<<22 + i))
 		}
 		if err := d.NotifyAlive(alive(nodeName("p3", 3<<22), "10.0.0.3", 7946, good)); err != errTableFull {
-			t.Errorf("NotifyAlive(newcomer) with a full table = %v, want errTableFull", err)
+			t.Errorf("NotifyAlive(new member) with a full table = %v, want errTableFull", err)
 		}
 		if err := d.NotifyAlive(known); err != nil {
 			t.Errorf("NotifyAlive(known member) with a full table = %v, want nil", err)
 		}
 		d.NotifyLeave(known)
 		if err := d.NotifyAlive(alive(nodeName("p3", 3<<22), "10.0.0.3", 7946, good)); err != nil {
-			t.Errorf("NotifyAlive(newcomer) after a member left = %v, want nil", err)
+			t.Errorf("NotifyAlive(new member) after a member left = %v, want nil", err)
 		}
 	})
 }
@@ -292,13 +292,13 @@ func TestDepartedMembersDoNotBlockNewcomer(t *testing.T) {
 	c.withLoop(func() {
 		d.NotifyMsg(core.AppendRecords(nil, core.FrameTable, core.ID(testInstance(1)), recs))
 		if err := d.NotifyAlive(alive(nodeName(late.Name, Instance(late.ID)), late.Addr.Addr().String(), 7946, wire.AppendMeta(nil))); err != nil {
-			t.Errorf("NotifyAlive(newcomer) = %v, want nil", err)
+			t.Errorf("NotifyAlive(new member) = %v, want nil", err)
 		}
 		d.NotifyMsg(core.AppendRecords(nil, core.FrameGossip, late.ID, []core.Record{late}))
 	})
 	v := c.View()
 	if m := v.Lookup(late.Name); len(m) != 1 || !m[0].Eligible() {
-		t.Errorf("the newcomer is %+v, want one eligible member", m)
+		t.Errorf("the new member's entries in the view = %+v, want one eligible member", m)
 	}
 	if left := v.Count(Left); left > 4_100 || left < 4_000 {
 		t.Errorf("the View has %d departed members, want about 4,096", left)

@@ -141,7 +141,7 @@ func TestGoldenWireMessagesDecode(t *testing.T) {
 		t.Errorf("parseNodeName() = %q, %v, %v, want web-1.example.org, %v", name, i, err, p1)
 	}
 	if v, err := wire.ParseMeta(golden(t, "meta")); v != 2 || err != nil {
-		t.Errorf("meta: got version %d, %v, want 2", v, err)
+		t.Errorf("ParseMeta(golden message) = version %d, error %v, want version 2", v, err)
 	}
 	older := []core.Beat{goldenBeats[0], goldenBeats[1]}
 	older[1].Age += time.Second // the ack was a second old when it was encoded
@@ -350,7 +350,7 @@ func TestInvalidRecordsAreRejected(t *testing.T) {
 				t.Error("decodeRecord returned tags or services with its error, want an empty record")
 			}
 			if len(err.Error()) > 300 || !isPrintable(err.Error()) {
-				t.Errorf("error of %d bytes: %.300q, want at most 300 printable bytes", len(err.Error()), err)
+				t.Errorf("decodeRecord returned an error of %d bytes (%.300q), want at most 300 printable bytes", len(err.Error()), err)
 			}
 		})
 	}
@@ -470,12 +470,12 @@ func checkRecord(t *testing.T, r record) {
 	t.Helper()
 	shown := func(what, s string, most int) {
 		if len(s) > most || strings.ContainsFunc(s, func(r rune) bool { return !unicode.IsPrint(r) }) {
-			t.Errorf("%s of %d bytes: %.100q, want at most %d printable bytes", what, len(s), s, most)
+			t.Errorf("record field %s has %d bytes (%.100q), want at most %d printable bytes", what, len(s), s, most)
 		}
 	}
 	tags := func(what string, m map[string]string) {
 		if len(m) > maxTags {
-			t.Errorf("%s: %d entries, want at most %d", what, len(m), maxTags)
+			t.Errorf("record field %s has %d entries, want at most %d", what, len(m), maxTags)
 		}
 		for k, v := range m {
 			shown("key in "+what, k, maxTagKeyBytes)
@@ -505,7 +505,7 @@ func checkRecord(t *testing.T, r record) {
 			t.Errorf("service tags have capacity %d and length %d, want no excess capacity and at most maxServiceTags", cap(s.Tags), len(s.Tags))
 		}
 		if s.Name == "" || seen[s.Key()] || s.Local || !knownHealth(s.Health) || s.Weight < 0 || s.Weight > maxWeight {
-			t.Errorf("accepted the invalid or duplicate service %+v", s)
+			t.Errorf("the decoded record contains the invalid or duplicate service %+v, want it rejected", s)
 		}
 		seen[s.Key()] = true
 	}
@@ -546,7 +546,7 @@ func FuzzRecord(f *testing.F) {
 			t.Errorf("record after a round trip = %+v, %v, want %+v", again, err, r)
 		}
 		if same, _ := encodeRecord(again); !bytes.Equal(same, body) {
-			t.Errorf("second encoding = %s, want %s", same, body)
+			t.Errorf("re-encoded record = %s, want the first encoding %s", same, body)
 		}
 	})
 }

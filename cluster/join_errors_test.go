@@ -66,7 +66,7 @@ func both(fs ...func(*cluster.Config)) func(*cluster.Config) {
 func check(t *testing.T, err error, want []string) {
 	t.Helper()
 	if err == nil {
-		t.Fatal("got no error, want one")
+		t.Fatal("joining or validating the config returned no error, want one")
 	}
 	for _, s := range want {
 		if !strings.Contains(err.Error(), s) {
@@ -104,7 +104,7 @@ func TestJoinExplainsKeyOrLabelMismatch(t *testing.T) {
 					t.Errorf("%d warnings in ten minutes, want one a minute at most:\n%s", len(got), strings.Join(got, "\n"))
 				}
 				if got := log.with("seed refuses this member"); len(got) != 1 {
-					t.Errorf("the joining member logged the refusal %d times, want once:\n%s", len(got), strings.Join(got, "\n"))
+					t.Errorf("the joining member logged the rejected join %d times, want once:\n%s", len(got), strings.Join(got, "\n"))
 				}
 			})
 		})
@@ -121,7 +121,7 @@ func TestJoinExplainsMismatchOnLoopback(t *testing.T) {
 				check(t, out[0].Err, tt.want)
 			}
 			if n := len(cs[0].View().Members); n != 2 {
-				t.Errorf("%d members, want 2", n)
+				t.Errorf("the cluster has %d members after the rejected joins, want the original 2", n)
 			}
 		})
 	}

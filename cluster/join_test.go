@@ -23,10 +23,10 @@ func TestViewIsUpToDateWhenJoinReturns(t *testing.T) {
 				}
 			}
 			if tagged != 3 || !p.Stats().Joined {
-				t.Errorf("got %d tagged members in %q, joined: %v; want 3 and true", tagged, formatView(view), p.Stats().Joined)
+				t.Errorf("when Join returned, %d members had tags in the view %q, want 3; Joined = %v, want true", tagged, formatView(view), p.Stats().Joined)
 			}
 			if err := p.Leave(t.Context()); err != nil || p.Self().State != cluster.Left {
-				t.Errorf("Leave() = %v with state %s, want nil and left", err, p.Self().State)
+				t.Errorf("Leave() = %v, want nil; own state = %s, want \"left\"", err, p.Self().State)
 			}
 		}
 	})

@@ -97,7 +97,7 @@ func TestRotate(t *testing.T) {
 			t.Errorf("Encrypted = %v, KeyFingerprint = %s, want true and the new key", s.Encrypted, s.KeyFingerprint)
 		}
 		late := w.start("late", 20, seeds(0), keyed(newKey))
-		w.within(time.Second, "a newcomer with the new key has joined", func() bool { return late.View().Count(cluster.Alive) == 11 })
+		w.within(time.Second, "a new member with the new key has joined", func() bool { return late.View().Count(cluster.Alive) == 11 })
 
 		time.Sleep(9 * time.Minute)
 		if !haveKeys(ps, "9 7*")() {
@@ -133,7 +133,7 @@ func TestRotateUnderLoad(t *testing.T) {
 			late := w.start(fmt.Sprintf("late%02d", i), 20+i, seeds(0), keyed(keys[i%4]))
 			ps = append(ps, late)
 			// Members that missed the gossip catch up within a few acks.
-			w.within(10*time.Second, "the newcomer has joined and has the new key", func() bool {
+			w.within(10*time.Second, "the new member has joined and has the new key", func() bool {
 				return all(ps, func(p *peer) bool { return p.View().Count(cluster.Alive) == len(ps) }) &&
 					late.Keys()[0].Fingerprint == cluster.Fingerprint(key)
 			})
@@ -174,7 +174,7 @@ func TestRotateReadmitsAbsentMemberWithinGrace(t *testing.T) {
 		check(t, late.Stats().Seeds[0].Err, []string{"uses another gossip key"})
 		for _, p := range append(ps[:4:4], again) {
 			if p.View().Count(cluster.Alive) != 5 || len(p.Keys()) != 1 {
-				t.Errorf("%s sees %s, %d keys, want 5 members alive and 1 key", p.cfg.Name, formatView(p.View()), len(p.Keys()))
+				t.Errorf("%s has the view %s and %d keys, want 5 members alive and 1 key", p.cfg.Name, formatView(p.View()), len(p.Keys()))
 			}
 		}
 		if b := falseAccusations(append(ps[:4:4], again), "p04"); len(b) > 0 {
@@ -244,7 +244,7 @@ func TestRotateIsNotBlockedByUnreachableMember(t *testing.T) {
 		began := time.Now()
 		time.AfterFunc(1500*time.Millisecond, func() {
 			if got := keysOf(ps[1]); got != "7 9" {
-				t.Errorf("after %v p01 has the keys %q, want 7 9", time.Since(began), got)
+				t.Errorf("%v into the rotation, p01 has the keys %q, want \"7 9\" (old primary key, new key)", time.Since(began), got)
 			}
 		})
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -293,7 +293,7 @@ func TestInstallUseAndRemoveKeyReachAllMembers(t *testing.T) {
 		r, err := ps[1].InstallKey(t.Context(), newKey)
 		requireRotated(t, r, err, 4)
 		if !haveKeys(ps, "7 9")() {
-			t.Errorf("keys of p00 after InstallKey = %q, want 7 9 on every member", keysOf(ps[0]))
+			t.Errorf("keys of p00 after InstallKey = %q, want \"7 9\" (primary key, installed key) on every member", keysOf(ps[0]))
 		}
 		r, err = ps[2].UseKey(t.Context(), cluster.Fingerprint(newKey))
 		requireRotated(t, r, err, 4)
@@ -304,7 +304,7 @@ func TestInstallUseAndRemoveKeyReachAllMembers(t *testing.T) {
 		requireRotated(t, r, err, 4)
 		for _, m := range r.Members {
 			if want := []string{cluster.Fingerprint(newKey), cluster.Fingerprint(testKey)}; !slices.Equal(m.Keys, want) {
-				t.Errorf("%s lists %q, want %q", m.Name, m.Keys, want)
+				t.Errorf("key list of member %s = %q, want %q", m.Name, m.Keys, want)
 			}
 		}
 		r, err = ps[3].RemoveKey(t.Context(), cluster.Fingerprint(testKey))
@@ -390,13 +390,13 @@ func TestClusterEncryptsOnceAllMembersHaveKey(t *testing.T) {
 		}
 		time.Sleep(time.Minute)
 		if got := warned(ps[0]); !strings.Contains(got, "p04") || strings.Contains(got, "p03") {
-			t.Errorf("warning %q, want p04 named and nobody else", got)
+			t.Errorf("warning during the switch to encryption = %q, want it to name only p04", got)
 		}
 		// A peer without the key still joins.
 		late := w.start("late", 9, seeds(0))
-		w.within(time.Second, "a newcomer without a key has joined", func() bool { return late.View().Count(cluster.Alive) == 6 })
+		w.within(time.Second, "a new member without a key has joined", func() bool { return late.View().Count(cluster.Alive) == 6 })
 		if r, err := late.InstallKey(t.Context(), newKey); err != nil {
-			t.Fatalf("InstallKey on the newcomer: %v (report %+v)", err, r)
+			t.Fatalf("InstallKey on the new member failed: %v (report %+v)", err, r)
 		}
 		ps = append(ps, late)
 		r, err := ps[4].InstallKey(t.Context(), newKey)
@@ -419,7 +419,7 @@ func TestClusterEncryptsOnceAllMembersHaveKey(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		for _, p := range ps {
 			if p.View().Count(cluster.Alive) != 6 || keysOf(p) != "10 9*" {
-				t.Errorf("%s sees %s with keys %s, want 6 members alive and keys 10 9*", p.cfg.Name, formatView(p.View()), keysOf(p))
+				t.Errorf("%s sees %s with keys %s, want 6 members alive and the keys \"10 9*\" (new key, expiring old key)", p.cfg.Name, formatView(p.View()), keysOf(p))
 			}
 		}
 		if b := falseAccusations(ps); len(b) > 0 {
@@ -852,14 +852,14 @@ func TestMemberWithOnlyARemovedKeyIsExcluded(t *testing.T) {
 		gate.shut.Store(false)
 		time.Sleep(10 * time.Minute)
 		if !haveKeys(ps, "9")() || keysOf(out) != "7" {
-			t.Fatalf("setup: the cluster has the keys %q and the excluded member %q, want 9 and 7", keysOf(ps[0]), keysOf(out))
+			t.Fatalf("setup: the cluster has the keys %q and the excluded member %q, want key 9 in the cluster and key 7 on the excluded member", keysOf(ps[0]), keysOf(out))
 		}
 		for _, p := range ps {
 			if lines := falseAccusations([]*peer{p}, "out"); len(lines) > 0 {
 				t.Errorf("healthy members were suspected or declared failed: %q, want none", lines)
 			}
 			if !gone(p, "out") {
-				t.Errorf("ten minutes after RemoveKey, %s sees %s, want the member named out to be ineligible", p.cfg.Name, formatView(p.View()))
+				t.Errorf("ten minutes after RemoveKey, %s sees %s, want the excluded member \"out\" to be ineligible", p.cfg.Name, formatView(p.View()))
 			}
 		}
 	})

@@ -61,7 +61,7 @@ func TestSurvivorRetriesResetDialsImmediately(t *testing.T) {
 			took := w.within(200*time.Millisecond, "all other members are out of rotation", func() bool { return len(lone.View().Eligible()) == 1 })
 			t.Logf("%d: after %v", n, took)
 			if _, err := last.Dial(t.Context(), ps[0].Self().Addr); !errors.Is(err, syscall.ECONNREFUSED) {
-				t.Errorf("%d members: final Dial = %v, want ECONNREFUSED because the peer's retries used up the resets", n, err)
+				t.Errorf("cluster of %d: Dial to a crashed member = %v, want ECONNREFUSED because the survivor's retries should have consumed all injected connection resets", n, err)
 			}
 		})
 	}

@@ -169,7 +169,7 @@ func TestLostHandshakePacketsCauseNoSuspicion(t *testing.T) {
 			w.net.Cut([]*memnet.Host{ps[i].host}, []*memnet.Host{host})
 			late := w.start("late", 20, seeds(0))
 			if late.host != host {
-				t.Fatal("setup: the newcomer did not start on the partitioned host")
+				t.Fatal("setup: the new member did not start on the partitioned host")
 			}
 			time.Sleep(2750 * time.Millisecond)
 			w.net.Heal()

@@ -31,7 +31,7 @@ func TestStoredAndSentLoadReportsAreBounded(t *testing.T) {
 		l.merge([]core.Beat{{Peer: core.ID(100 + i), Count: 1}}, now)
 	}
 	if len(l.byID) != maxLoads || len(l.nextBatch(now)) > maxLoadsPerAck {
-		t.Errorf("%d loads are kept, %d are sent, want %d and at most %d", len(l.byID), len(l.nextBatch(now)), maxLoads, maxLoadsPerAck)
+		t.Errorf("%d load reports are stored and %d sent per ack, want %d stored and at most %d sent", len(l.byID), len(l.nextBatch(now)), maxLoads, maxLoadsPerAck)
 	}
 	if _, ok := l.get(2, now+loadTTL+time.Second); ok || len(l.nextBatch(now+loadTTL+time.Second)) != 0 || len(l.byID) != 0 {
 		t.Errorf("%d loads are stored after loadTTL, want none stored, returned or sent", len(l.byID))

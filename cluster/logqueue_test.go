@@ -46,7 +46,7 @@ func TestFullLogQueueDropsLinesAndCountsThem(t *testing.T) {
 			}
 		}
 		if got := q.dropped.Load(); got != 499 {
-			t.Errorf("dropped %d lines, want 499", got)
+			t.Errorf("the full log queue dropped %d lines, want the 499 that did not fit", got)
 		}
 		close(out.free)
 		synctest.Wait()

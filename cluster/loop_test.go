@@ -27,7 +27,7 @@ func TestLongProcessPauseIsPublishedAsEvent(t *testing.T) {
 		t.Errorf("event Seq = %d, View.Index = %d, want both one above %d, with 3 members", e.Seq, v.Index, before)
 	}
 	if n := c.loop.stalls.Load() - counted; n != 1 {
-		t.Errorf("%d stalls counted, want 1", n)
+		t.Errorf("the stall counter is %d after one process pause, want 1", n)
 	}
 }
 

@@ -66,7 +66,7 @@ func TestLongestRunningMemberWinsNameConflict(t *testing.T) {
 				for range 120 {
 					time.Sleep(time.Second)
 					if !right() {
-						t.Fatalf("%v after the join, some view no longer shows the original in rotation and the newcomer shadowed", time.Since(began))
+						t.Fatalf("%v after the join, some view no longer shows the original member in rotation and its duplicate out of rotation", time.Since(began))
 					}
 				}
 			})
@@ -121,7 +121,7 @@ func TestNameConflictResolvesAfterTotalOutage(t *testing.T) {
 			before := len(ps[0].events())
 			time.Sleep(time.Minute)
 			if n := len(ps[0].events()); !agree() || n > before {
-				t.Errorf("%d events in the next minute, want none", n-before)
+				t.Errorf("got %d events in the minute after the name conflict was resolved, want none and all views still in agreement", n-before)
 			}
 		})
 	}

@@ -16,12 +16,12 @@ func wantErr(t testing.TB, what string, err error, want string) {
 	t.Helper()
 	if want == "" {
 		if err != nil {
-			t.Errorf("%s: %v, want no error", what, err)
+			t.Errorf("%s: got error %v, want none", what, err)
 		}
 		return
 	}
 	if err == nil {
-		t.Errorf("%s: no error, want %q", what, want)
+		t.Errorf("%s: got no error, want one containing %q", what, want)
 		return
 	}
 	for part := range strings.SplitSeq(want, "|") {

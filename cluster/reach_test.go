@@ -45,7 +45,7 @@ func TestReach(t *testing.T) {
 					b := w.start("b", 1, edit, seeds(0), func(c *cluster.Config) {
 						c.Now = func() time.Time { return time.Now().Add(tt.clock) }
 					})
-					w.within(10*time.Second, "a sees b", func() bool { return stateOf(a, "b") == "alive" })
+					w.within(10*time.Second, "member \"a\" sees member \"b\"", func() bool { return stateOf(a, "b") == "alive" })
 					w.net.SetLink(a.host, b.host, tt.to)
 					w.net.SetLink(b.host, a.host, tt.from)
 					began := time.Now()

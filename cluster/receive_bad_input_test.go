@@ -183,14 +183,14 @@ func (w *world) requireUnchanged(ps []*peer, before []string, i int, edit ...fun
 		}
 	}
 	late := w.start(fmt.Sprintf("late%02d", i), 100+i, append(edit, seeds(0))...)
-	w.within(time.Second, "everybody knows an honest newcomer", func() bool {
+	w.within(time.Second, "every member knows an honest new member", func() bool {
 		return all(ps, func(o *peer) bool { return stateOf(o, late.cfg.Name) == "alive" }) && late.View().Count(cluster.Alive) > len(ps)
 	})
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	_ = late.Leave(ctx)
 	late.Close()
-	w.within(time.Second, "the newcomer has left", func() bool {
+	w.within(time.Second, "the new member has left", func() bool {
 		return all(ps, func(o *peer) bool { return stateOf(o, late.cfg.Name) == "left/left" })
 	})
 	for _, p := range ps {
@@ -601,10 +601,10 @@ func TestStreamFloodUsesBoundedMemory(t *testing.T) {
 				}
 				t.Logf("+%.1f MB, honest join after %v", float64(peak)/1e6, joined)
 				if peak > 50e6 {
-					t.Errorf("memory grew by %.1f MB, want less than 50", float64(peak)/1e6)
+					t.Errorf("memory grew by %.1f MB during the stream flood, want less than 50 MB", float64(peak)/1e6)
 				}
 				if n := len(cs[1].View().Members); n != 4 {
-					t.Errorf("%d members, want 4", n)
+					t.Errorf("the view has %d members after a join during the flood, want 4", n)
 				}
 			})
 		}
@@ -639,7 +639,7 @@ func TestDecompressionBombsUseBoundedMemory(t *testing.T) {
 	})
 	t.Logf("+%.1f MB", float64(peak)/1e6)
 	if peak > 50e6 {
-		t.Errorf("memory grew by %.1f MB, want less than 50", float64(peak)/1e6)
+		t.Errorf("memory grew by %.1f MB while receiving decompression bombs, want less than 50 MB", float64(peak)/1e6)
 	}
 }
 

@@ -102,7 +102,7 @@ func (s *sinkNetwork) forge(t *testing.T, b []byte, state bool) *Cluster {
 	})
 	c.awaitSpawned()
 	if s.longest > probe.MaxDatagramSize {
-		t.Errorf("an input of %d bytes got a reply of %d, want at most MaxDatagramSize", len(b), s.longest)
+		t.Errorf("an input of %d bytes got a reply of %d bytes, want at most MaxDatagramSize", len(b), s.longest)
 	}
 	checkAfterForgery(t, c, b)
 	c.advance(10 * time.Second)
@@ -133,7 +133,7 @@ func checkAfterForgery(t *testing.T, c *Cluster, b []byte) {
 		t.Fatalf("own member after the forgery = %+v, want it unchanged", self)
 	}
 	if most := 3 + len(b)/16; len(v.Members) > most {
-		t.Errorf("%d members, want at most %d", len(v.Members), most)
+		t.Errorf("the view has %d members after the forged input, want at most %d", len(v.Members), most)
 	}
 	for _, m := range v.Members {
 		if !isPrintable(m.Name) || !isPrintable(m.Version) || !core.IsUsableAddr(m.Addr) || m.Instance == 0 {
@@ -258,7 +258,7 @@ func TestStoredRecordsRetainNoExtraMemory(t *testing.T) {
 			t.Errorf("%s: a record of %d bytes retains %d bytes, want at most 2*MaxRecord", tt.name, len(tt.body), each)
 		}
 		if number, _ := c.loop.core.Body(core.ID(testInstance(n))); number != 2 {
-			t.Errorf("%s: the record is not accepted", tt.name)
+			t.Errorf("%s: the record was rejected, want it accepted", tt.name)
 		}
 	}
 }

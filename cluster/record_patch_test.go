@@ -24,7 +24,7 @@ func startWithServices(w *world, members, services int) (ps []*peer) {
 	for i := range members {
 		ps = append(ps, w.start(fmt.Sprintf("p%02d", i), i, seeds(0), withServices(services)))
 	}
-	w.within(10*time.Second, "all know all services", func() bool {
+	w.within(10*time.Second, "all members know all services", func() bool {
 		return all(ps, func(p *peer) bool { return servicesKnown(p) == members*services })
 	})
 	return ps
@@ -58,7 +58,7 @@ func failService(t *testing.T, w *world, ps []*peer, p *peer, limit time.Duratio
 	if err := p.SetServices(services); err != nil {
 		t.Fatal(err)
 	}
-	return w.within(limit, "all know the change of health", func() bool { return seen(ps, p.cfg.Name, nil, services) })
+	return w.within(limit, "all members know the change of health", func() bool { return seen(ps, p.cfg.Name, nil, services) })
 }
 
 // A health change reaches every member in a single network hop, without opening a connection,
@@ -97,7 +97,7 @@ func TestChangeIsRelayedAroundBrokenLink(t *testing.T) {
 			if err := ps[4].SetTags(tags); err != nil {
 				t.Fatal(err)
 			}
-			w.within(time.Second, "all know the tags", func() bool { return seen(ps, "p04", tags, ps[4].Self().Services) })
+			w.within(time.Second, "all members know the tags", func() bool { return seen(ps, "p04", tags, ps[4].Self().Services) })
 		})
 	}
 }
@@ -113,7 +113,7 @@ func TestJoinedWaitsForAllServices(t *testing.T) {
 		late := w.start("late", members, seeds(0))
 		w.within(20*time.Second, "the new member has joined", func() bool { return late.Stats().Joined })
 		if got := servicesKnown(late); got != members*services {
-			t.Errorf("the newcomer reported Joined with %d of %d services known, want all", got, members*services)
+			t.Errorf("the new member reported Joined with %d of %d services known, want all", got, members*services)
 		}
 	})
 }

@@ -73,7 +73,7 @@ func TestRecordsReachAllMembersWithinASecond(t *testing.T) {
 					if err := p.SetServices(services); err != nil {
 						t.Fatal(err)
 					}
-					w.within(time.Second, "everybody sees the change", func() bool { return seen(ps, p.cfg.Name, tags, services) })
+					w.within(time.Second, "every member sees the change", func() bool { return seen(ps, p.cfg.Name, tags, services) })
 					worst = max(worst, time.Since(start))
 				}
 				t.Logf("seen by ten after %v at the worst", worst)
@@ -82,7 +82,7 @@ func TestRecordsReachAllMembersWithinASecond(t *testing.T) {
 				}
 				// A newcomer receives every record in its first table exchange.
 				late := w.start("late", 20, seeds(0))
-				took := w.within(time.Second, "a newcomer has every record", func() bool {
+				took := w.within(time.Second, "a new member has every record", func() bool {
 					for i, p := range ps {
 						mark := fmt.Sprintf("m%d-", i)
 						if !seen([]*peer{late}, p.cfg.Name, tt.tags(mark), tt.services(mark)) {
@@ -107,7 +107,7 @@ func TestIdlePeerFetchesLargeRecordPromptly(t *testing.T) {
 			if err := ps[0].SetTags(tags); err != nil {
 				t.Fatal(err)
 			}
-			w.within(400*time.Millisecond, "all see the tags", func() bool { return seen(ps, "p00", tags, nil) })
+			w.within(400*time.Millisecond, "all members see the tags", func() bool { return seen(ps, "p00", tags, nil) })
 		}
 	})
 }
@@ -126,7 +126,7 @@ func TestLatestRecordWins(t *testing.T) {
 			}
 			time.Sleep(20 * time.Millisecond)
 		}
-		took := w.within(5*time.Second, "everybody has the latest tags", func() bool { return seen(ps, "p03", last, nil) })
+		took := w.within(5*time.Second, "every member has the latest tags", func() bool { return seen(ps, "p03", last, nil) })
 		t.Logf("after %v", took)
 	})
 }
@@ -189,14 +189,14 @@ func TestLargeRecordsAreFetchedOverStreams(t *testing.T) {
 		if err := ps[1].SetTags(big); err != nil {
 			t.Fatal(err)
 		}
-		took := w.within(time.Second, "everybody has the large record", func() bool { return seen(ps, "p01", big, nil) })
+		took := w.within(time.Second, "every member has the large record", func() bool { return seen(ps, "p01", big, nil) })
 		var after uint64
 		for _, p := range ps {
 			after += p.host.Counters().PacketBytes
 		}
 		t.Logf("16 KiB in %v, with %d bytes of datagrams", took, after-before)
 		if after-before > 8<<10 {
-			t.Errorf("sent %d bytes of datagrams, want at most 8 KiB", after-before)
+			t.Errorf("spreading a large record took %d bytes of UDP traffic, want at most 8 KiB", after-before)
 		}
 	})
 }
@@ -279,7 +279,7 @@ func TestFullRecordStillHasSpaceForDrain(t *testing.T) {
 		self := ps[0].Self()
 		seen := ps[1].View().Lookup(self.Name)[0]
 		if sent != 32 || len(seen.Services) != len(all) || !seen.Services[0].Draining || !seen.Draining || seen.DrainReason != reason || self.Services[0].DrainReason != reason {
-			t.Errorf("%d events sent; the other member sees %d services and Draining = %v, want 32, %d and true, with the reasons", sent, len(seen.Services), seen.Draining, len(all))
+			t.Errorf("sent %d events, want 32; the other member sees %d services and Draining = %v, want %d services and Draining = true, with the drain reasons intact", sent, len(seen.Services), seen.Draining, len(all))
 		}
 	})
 }

@@ -109,7 +109,7 @@ func TestForeignClusterAtOldAddressIsNotJoined(t *testing.T) {
 		a = w.start("a", 1, inDir(disk))
 		time.Sleep(time.Minute)
 		if own, other := len(a.View().Members), len(others[0].View().Members); own != 1 || other != 2 {
-			t.Errorf("the clusters have %d and %d members, want 1 and 2", own, other)
+			t.Errorf("the restarted member sees %d members, want 1; the foreign cluster has %d, want 2", own, other)
 		}
 	})
 }
@@ -129,7 +129,7 @@ func TestDepartureIsSavedWithin100ms(t *testing.T) {
 		}
 		time.Sleep(100 * time.Millisecond)
 		if data, err := disk.ReadFile("/data/members.json"); err != nil || !strings.Contains(string(data), `"state":"left"`) {
-			t.Errorf("members.json = %s, %v, want member b saved as left", data, err)
+			t.Errorf("members.json = %s, %v, want member \"b\" saved with the state \"left\"", data, err)
 		}
 	})
 }
@@ -173,7 +173,7 @@ func TestHangingDiskIsReportedAndNotAwaited(t *testing.T) {
 		time.Sleep(time.Second)
 		disk.takes.Store(int64(time.Minute))
 		w.start("b", 1, seeds(0))
-		w.within(15*time.Second, "member a warns about the disk", func() bool { return strings.Contains(dataDirWarning(a), "does not answer") })
+		w.within(15*time.Second, "member \"a\" warns about the disk", func() bool { return strings.Contains(dataDirWarning(a), "does not answer") })
 		began := time.Now()
 		a.Close()
 		if took := time.Since(began); took > 2*time.Second {
@@ -196,7 +196,7 @@ func TestOnlyPersistedFieldsTriggerASave(t *testing.T) {
 		if err := b.SetTags(map[string]string{"k": "v"}); err != nil {
 			t.Fatal(err)
 		}
-		w.within(5*time.Second, "a sees the tag", func() bool { return a.View().Lookup("b")[0].Tags["k"] == "v" })
+		w.within(5*time.Second, "member \"a\" sees the tag", func() bool { return a.View().Lookup("b")[0].Tags["k"] == "v" })
 		time.Sleep(5 * time.Second)
 		if data, err := disk.ReadFile(file); err != nil || len(data) > 0 {
 			t.Errorf("members.json after a tag change = %s, %v, want no write", data, err)
@@ -280,7 +280,7 @@ func TestForgetAfterExcludesLocalDowntime(t *testing.T) {
 		forget := func(c *cluster.Config) { c.ForgetAfter = 5 * time.Minute }
 		a := w.start("a", 0, inDir(disk), forget)
 		b := w.start("b", 1, seeds(0), forget)
-		w.within(10*time.Second, "b is known", knows)
+		w.within(10*time.Second, "member \"b\" is known", knows)
 		b.host.PowerOff()
 		b.Close()
 		for range 2 {
@@ -289,13 +289,13 @@ func TestForgetAfterExcludesLocalDowntime(t *testing.T) {
 			time.Sleep(time.Hour)
 			a = w.start("a", 0, inDir(disk), forget)
 			if !knows() {
-				t.Fatal("member b was forgotten early, want this peer's downtime not to count")
+				t.Fatal("member \"b\" was forgotten early, want this peer's downtime not to count")
 			}
 		}
 		time.Sleep(2 * time.Minute)
 		a.Close()
 		if knows() {
-			t.Error("member b is still known after this peer ran for six minutes without it, want b forgotten")
+			t.Error("member \"b\" is still known after this peer ran for six minutes without it, want b forgotten")
 		}
 	})
 }
@@ -324,19 +324,19 @@ func TestForgetRemovesPeerOfEarlierRunFromAllMembers(t *testing.T) {
 		}
 		a := w.start("a", 0, inDir(disks[0]))
 		b := w.start("b", 1, inDir(disks[1]))
-		w.within(10*time.Second, "the two have met", func() bool { return unseen(a) == "gone late " && unseen(b) == "gone late " })
+		w.within(10*time.Second, "the two members have found each other", func() bool { return unseen(a) == "gone late " && unseen(b) == "gone late " })
 		before := map[*peer]uint64{a: a.View().Index, b: b.View().Index}
 		if err := a.Forget("gone"); err != nil {
 			t.Fatal(err)
 		}
 		if s := unseen(a); s != "late " {
-			t.Errorf("Unseen after Forget = %s, want only the member named late", s)
+			t.Errorf("Unseen after Forget = %s, want only the member \"late\"", s)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		for p, index := range before {
 			if err := p.Changed(ctx, index); err != nil || unseen(p) != "late " {
-				t.Errorf("%s: Changed() = %v, Unseen = %s, want nil and only the member named late", p.Self().Name, err, unseen(p))
+				t.Errorf("%s: Changed() = %v, Unseen = %s, want nil and only the member \"late\"", p.Self().Name, err, unseen(p))
 			}
 			w.within(time.Second, "a Forgot event is emitted", func() bool {
 				es := p.events()

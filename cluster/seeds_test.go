@@ -244,19 +244,19 @@ func TestSelfSeedErrorClearsWhenAPeerJoins(t *testing.T) {
 			time.Sleep(10 * time.Second)
 			got := a.Stats().Seeds
 			if len(got) != 1 || got[0].Err == nil || strings.Contains(got[0].Err.Error(), "itself") != tt.isSelf {
-				t.Errorf("%s, alone: Seeds = %v, want one seed with an error (containing \"itself\" = %v)", tt.addrs, got, tt.isSelf)
+				t.Errorf("seed addresses %s, no other members: Seeds = %v, want one seed with an error, and error mentions \"itself\" = %v", tt.addrs, got, tt.isSelf)
 			}
 			b := w.start("b", 1, seeds(0))
-			w.within(5*time.Second, "b joins a", func() bool { return a.Stats().Joined })
+			w.within(5*time.Second, "member \"b\" joins member \"a\"", func() bool { return a.Stats().Joined })
 			if got := a.Stats().Seeds; (len(got) == 0) != tt.isSelf {
-				t.Errorf("%s, joined: Seeds = %v, want empty = %v", tt.addrs, got, tt.isSelf)
+				t.Errorf("seed addresses %s, after another member joined: Seeds = %v, want list empty = %v", tt.addrs, got, tt.isSelf)
 			}
 			if err := b.Leave(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(10 * time.Second)
 			if got := a.Stats().Seeds; (len(got) == 0) != tt.isSelf {
-				t.Errorf("%s, after the other member left: Seeds = %v, want empty = %v", tt.addrs, got, tt.isSelf)
+				t.Errorf("seed addresses %s, after the other member left: Seeds = %v, want list empty = %v", tt.addrs, got, tt.isSelf)
 			}
 		})
 	}

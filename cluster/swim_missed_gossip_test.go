@@ -31,14 +31,14 @@ func TestMembersThatMissedGossipCatchUp(t *testing.T) {
 		time.Sleep(time.Second)
 		knows := func(p *peer) bool { return stateOf(p, "late") == "alive" }
 		if !all(ps[deaf:], knows) {
-			t.Error("a member with working UDP does not know the newcomer after a second")
+			t.Error("a member with working UDP does not know the new member after a second")
 		}
 		passed := slices.DeleteFunc(slices.Clone(ps[:deaf]), knows)
 		if len(passed) == 0 {
-			t.Fatal("setup: every member with blocked UDP already knows the newcomer")
+			t.Fatal("setup: every member with blocked UDP already knows the new member")
 		}
 		w.net.Heal()
-		took := w.within(20*time.Second, "the members that missed the gossip know the newcomer", func() bool { return all(passed, knows) })
+		took := w.within(20*time.Second, "the members that missed the gossip know the new member", func() bool { return all(passed, knows) })
 		t.Logf("%d whom gossip had passed by knew the newcomer after %v", len(passed), took)
 	})
 }

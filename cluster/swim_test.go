@@ -77,7 +77,7 @@ func TestLeaveIsQuick(t *testing.T) {
 			t.Errorf("%v still sends to the member that left", from)
 		}
 		if b := falseAccusations(ps[:11], "p11"); len(b) > 0 {
-			t.Errorf("views changed for no reason: %q", b)
+			t.Errorf("Leave caused unexpected view changes: %q, want none", b)
 		}
 		if !all(ps[:11], func(o *peer) bool { return stateOf(o, "p11") == "left/left" }) {
 			t.Error("a minute after Leave, some view no longer shows the member as left")
@@ -103,7 +103,7 @@ type narrowConn struct {
 
 func (c narrowConn) WriteTo(b []byte, to net.Addr) (int, error) {
 	if len(b) > 1400 {
-		c.t.Errorf("a datagram of %d bytes, want at most 1400", len(b))
+		c.t.Errorf("a gossip datagram has %d bytes, want at most 1400", len(b))
 	}
 	return c.PacketConn.WriteTo(b, to)
 }
@@ -149,7 +149,7 @@ func TestPartitionHealsWithLittleTraffic(t *testing.T) {
 		})
 		time.Sleep(20 * time.Second)
 		if bytes := streamed() - before; bytes > 15_000 {
-			t.Errorf("each member has streamed %d bytes, want at most 15,000", bytes)
+			t.Errorf("healing the partition took %d bytes of TCP traffic per member, want at most 15,000", bytes)
 		} else {
 			t.Logf("each member has streamed %d bytes", bytes)
 		}

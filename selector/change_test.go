@@ -104,7 +104,7 @@ func TestNewPeerGetsRandomPositionInRotation(t *testing.T) {
 			places[slices.Index(slices.Collect(s.All()), "new")]++
 		}
 		if slices.Min(places[:]) < 75 || slices.Max(places[:]) > 125 {
-			t.Errorf("counts of the new peer's positions = %v, want about 100 each", places)
+			t.Errorf("times that the new peer landed in each of the 4 rotation positions = %v, want about 100 each", places)
 		}
 	})
 }
@@ -154,11 +154,11 @@ func TestLargeSetUpdatesAndFreesValues(t *testing.T) {
 	newer := &backend{name: "p1000", version: 1}
 	s.Change([]*backend{newer}, names("p", 400))
 	if !slices.Contains(slices.Collect(s.All()), newer) {
-		t.Error("the new value of p1000 is not picked")
+		t.Error("All() does not yield the updated value of peer \"p1000\" after Change")
 	}
 	s.Change(nil, []string{"p400"})
 	runtime.GC()
 	if kept := removed.Value() != nil; s.Len() != 1099 || kept {
-		t.Errorf("Len() = %d, removed peer still in memory = %v, want 1099 and false", s.Len(), kept)
+		t.Errorf("after Change: Len() = %d, want 1099; removed peer still in memory = %v, want false", s.Len(), kept)
 	}
 }

@@ -210,7 +210,7 @@ func TestConcurrentUseLeavesNoLoadInFlight(t *testing.T) {
 		writer.Wait()
 		for _, st := range s.Where("b", nil).Explain(selector.Want{}) {
 			if st.Load != 0 {
-				t.Errorf("%v: %s has %d requests in flight after all are done, want 0", policy, st.ID, st.Load)
+				t.Errorf("policy %v: %s has %d requests in flight after all are done, want 0", policy, st.ID, st.Load)
 			}
 		}
 	}

@@ -23,7 +23,7 @@ func TestIgnoredFieldsAreLogged(t *testing.T) {
 		selector.New(cfg)
 		got := out.String()
 		if !strings.Contains(got, want) || (got == "") != (want == "") {
-			t.Errorf("logged %q, want %q", got, want)
+			t.Errorf("log output = %q, want %q", got, want)
 		}
 	}
 }

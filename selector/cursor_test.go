@@ -18,7 +18,7 @@ func TestCursorStaysFairWhilePeersChange(t *testing.T) {
 		s := selector.New(selector.Config[backend]{ID: byName, Seed: "me", Policy: policy, Weight: weightOf})
 		c := s.Cursor()
 		if _, err := c.Next(); !errors.Is(err, selector.ErrNoPeers) {
-			t.Errorf("%v: Next() without peers = %v, want ErrNoPeers", policy, err)
+			t.Errorf("policy %v: Next() without peers = %v, want ErrNoPeers", policy, err)
 		}
 		base := backends(append(repeat(10, 1), repeat(10, 3)...)...)
 		s.Set(base)
@@ -50,17 +50,17 @@ func TestCursorStaysFairWhilePeersChange(t *testing.T) {
 			most = max(most, x)
 		}
 		if most/least > 1.15 {
-			t.Errorf("%v: ratio of most to fewest picks = %.3f, want about 1", policy, most/least)
+			t.Errorf("policy %v: ratio of most to fewest picks = %.3f, want about 1", policy, most/least)
 		}
 		s.Set(base[:1])
 		for range 3 {
 			if p, err := c.Next(); err != nil || p.name != "b0" {
-				t.Errorf("%v: Next() = %v, %v, want b0", policy, p, err)
+				t.Errorf("policy %v: Next() = %v, %v, want peer \"b0\"", policy, p, err)
 			}
 		}
 		s.Set(nil)
 		if _, err := c.Next(); !errors.Is(err, selector.ErrNoPeers) {
-			t.Errorf("%v: Next() without peers = %v, want ErrNoPeers", policy, err)
+			t.Errorf("policy %v: Next() without peers = %v, want ErrNoPeers", policy, err)
 		}
 	}
 }
@@ -160,13 +160,13 @@ func TestCursorSelectsPeerAgainAfterCooldown(t *testing.T) {
 		a := seen(c)
 		b := seen(w)
 		if a != 2 || b != 1 {
-			t.Errorf("during a cooldown the cursors picked %d and %d peers, want 2 and 1", a, b)
+			t.Errorf("during a cooldown, the first cursor picked %d distinct peers (want 2) and the second %d (want 1)", a, b)
 		}
 		time.Sleep(2 * time.Second)
 		a = seen(c)
 		b = seen(w)
 		if a != 3 || b != 2 {
-			t.Errorf("after the cooldown the cursors picked %d and %d peers, want 3 and 2", a, b)
+			t.Errorf("after the cooldown, the first cursor picked %d distinct peers (want 3) and the second %d (want 2)", a, b)
 		}
 	})
 }
@@ -186,7 +186,7 @@ func TestIdleCursorDoesNotRetainLaterUpdates(t *testing.T) {
 			s.Set(peers)
 		}
 		if kept := int64(heap()) - int64(before); kept > 2<<20 {
-			t.Errorf("%v: an idle cursor retains %d KiB after 500 updates of 1,000 peers, want about the size of one update", policy, kept>>10)
+			t.Errorf("policy %v: an idle cursor retains %d KiB after 500 updates of 1,000 peers, want about the size of one update", policy, kept>>10)
 		}
 		if _, err := c.Next(); err != nil { // keeps the cursor alive until here
 			t.Error(err)
@@ -219,6 +219,6 @@ func TestCursorIsFastAfterAllPeersAreReplaced(t *testing.T) {
 		t.Errorf("Next() = %q, %v, want a new peer", p, err)
 	}
 	if took := time.Since(start); took > 200*time.Millisecond {
-		t.Errorf("one pick took %v, want some milliseconds", took)
+		t.Errorf("Next() took %v after all peers were replaced, want at most 200ms", took)
 	}
 }

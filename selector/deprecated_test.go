@@ -11,6 +11,6 @@ func TestDeprecatedPolicyMethodReturnsActivePolicy(t *testing.T) {
 	own := s.Policy()
 	derived := s.With(selector.ByKey).Policy()
 	if own != selector.Weighted || derived != selector.ByKey {
-		t.Errorf("Policy() = %v, and %v after With, want weighted and by_key", own, derived)
+		t.Errorf("Policy() = %v, want \"weighted\"; Policy() of the derived selector = %v, want \"by_key\"", own, derived)
 	}
 }

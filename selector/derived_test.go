@@ -18,7 +18,7 @@ func TestWhere(t *testing.T) {
 	w := s.Where("even", even)
 	expect(t, "even", pickedPeers(t, w, 50, itself), "p0", "p2", "p4", "p6", "p8")
 	if again := s.Where("even", even); again != w {
-		t.Error("Where with the same name returned a new selector, want the cached one")
+		t.Error("Where() with the same filter name returned a new selector, want the cached one")
 	}
 	if w.With(selector.RoundRobin) != w {
 		t.Error("With(same policy) returned a new selector, want the existing selector")
@@ -28,11 +28,11 @@ func TestWhere(t *testing.T) {
 	expect(t, "with the Random policy", pickedPeers(t, both.With(selector.Random), 200, itself), "p6", "p8")
 	expect(t, "no filter in a filter", pickedPeers(t, both.Where("all", nil), 20, itself), "p6", "p8")
 	if outer := s.Where("above 4", func(p string) bool { return p > "p4" }); outer == both {
-		t.Error("Where with one name on two parents returned the same selector, want different ones")
+		t.Error("Where() with one filter name on two parent selectors returned the same selector, want different ones")
 	}
 	for _, glue := range []string{"", "\x00", "\x00where ", " where ", " where 7:"} {
 		if s.Where("even"+glue+"above 4", nil) == both {
-			t.Errorf("Where with two names joined by %q returned the nested selector, want a separate one", glue)
+			t.Errorf("Where() with two filter names joined by %q returned the nested selector, want a separate one", glue)
 		}
 	}
 
@@ -45,7 +45,7 @@ func TestWhere(t *testing.T) {
 		t.Errorf("Next() without a matching peer = %v, want ErrNoMatch", err)
 	}
 	if _, err := s.Next(); err != nil {
-		t.Errorf("Next() on the parent = %v, want p1", err)
+		t.Errorf("Next() on the unfiltered selector failed: %v, want peer \"p1\"", err)
 	}
 	s.Set(nil)
 	if _, err := both.Next(); !errors.Is(err, selector.ErrNoPeers) {

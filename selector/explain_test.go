@@ -162,7 +162,7 @@ func TestExplainGivesAReasonForEachPeer(t *testing.T) {
 			all := s.Where("not c", func(p string) bool { return p != "c" }).Explain(selector.Want{})
 			i := slices.IndexFunc(all, func(st selector.Standing[string]) bool { return st.ID == c.id })
 			if got := all[i].Why; got != c.want {
-				t.Errorf("Why for %s after %q = %q, want %q", c.id, c.script, got, c.want)
+				t.Errorf("Explain() reason for peer %s after %q = %q, want %q", c.id, c.script, got, c.want)
 			}
 		})
 	}

@@ -193,7 +193,7 @@ func TestOrderListsSuccessiveOwnersOfKey(t *testing.T) {
 			order = append(order, p)
 		}
 		if len(order) != len(peers) {
-			t.Fatalf("%s: got %d peers in order, want %d", key, len(order), len(peers))
+			t.Fatalf("Order() for key %s yielded %d peers, want %d", key, len(order), len(peers))
 		}
 		left := slices.Clone(peers)
 		for _, want := range order {
@@ -254,7 +254,7 @@ func TestKeyMappingIsStableAcrossReleases(t *testing.T) {
 		first += ordered(s, selector.Want{Key: text[:i+1]})[0]
 	}
 	if next != want || first != want {
-		t.Errorf("got %s from NextFor and %s from Order, want %s", next, first, want)
+		t.Errorf("peers chosen for the golden keys = %s from NextFor and %s from Order, want %s from both", next, first, want)
 	}
 }
 
@@ -293,7 +293,7 @@ func TestRetriesFollowOrderOfKey(t *testing.T) {
 			turn.Cancel()
 			for first := range s.Order(w) {
 				if turn.Peer != want || first != want {
-					t.Errorf("%v: got %s from Take and %s from Order, want %s", w, turn.Peer, first, want)
+					t.Errorf("request %v: Take() picked peer %s and Order() starts with peer %s, want %s from both", w, turn.Peer, first, want)
 				}
 				break
 			}
@@ -334,7 +334,7 @@ func TestMissingOrUnusedKeyGivesRoundRobin(t *testing.T) {
 			"Order":   func() (string, error) { return ordered(s, selector.Want{Key: key})[0], nil },
 		} {
 			if got := sequence(t, 3, next); got != want {
-				t.Errorf("%v, %s with key %q: got %s, want %s", policy, name, key, got, want)
+				t.Errorf("policy %v: %s with key %q picked %s, want the same sequence as Next(), %s", policy, name, key, got, want)
 			}
 		}
 	}

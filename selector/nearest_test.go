@@ -34,7 +34,7 @@ func TestNearestKeepsPeerWhileItsLatencyRises(t *testing.T) {
 		for !done.Load() {
 			s.Set(peers)
 			if p, err := s.Next(); p != "p0" {
-				t.Errorf("got %q, %v, want p0, the only peer with a known latency", p, err)
+				t.Errorf("Next() = %q, %v, want \"p0\", the only peer with a known latency", p, err)
 			}
 		}
 	}

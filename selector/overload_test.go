@@ -246,7 +246,7 @@ func TestOccasionalErrorsDoNotOverloadServers(t *testing.T) {
 		got := trial{p, 0.85, fault{errors: 0.05}, servers, 0}.run(t)
 		t.Logf("%v: healthy p99 %v; with 5 %% of errors %v, %.4f failed", p, base.p99, got.p99, got.failed)
 		if float64(got.p99) > 1.3*float64(base.p99) || got.failed > 0.001 {
-			t.Errorf("%v: p99 = %v, failure rate = %.4f with 5%% server errors, want at most 1.3 × %v and 0.001", p, got.p99, got.failed, base.p99)
+			t.Errorf("policy %v: p99 = %v, failure rate = %.4f with 5%% server errors, want at most 1.3 × %v and 0.001", p, got.p99, got.failed, base.p99)
 		}
 	}
 }
@@ -259,7 +259,7 @@ func TestFlakyServersKeepTrafficUnderHighLoad(t *testing.T) {
 		got := trial{p, 0.85, halfBad, 3, 0}.run(t)
 		t.Logf("%v: p50 %v, p99 %v, %.4f failed", p, got.p50, got.p99, got.failed)
 		if got.p99 > 200*time.Millisecond || got.failed > 0.01 {
-			t.Errorf("%v: p99 = %v, failure rate = %.4f, want at most 200ms and 0.01", p, got.p99, got.failed)
+			t.Errorf("policy %v: p99 = %v, failure rate = %.4f, want at most 200ms and 0.01", p, got.p99, got.failed)
 		}
 	}
 }
@@ -273,10 +273,10 @@ func TestNoPolicyWorsensAFaultOnAllServers(t *testing.T) {
 		late := trial{p, 0.7, delayed, servers, 0}.run(t)
 		t.Logf("%v: %.3f failed, p99 %v; all late: p99 %v", p, got.failed, got.p99, late.p99)
 		if got.failed > 0.35 || got.p99 > 60*time.Millisecond {
-			t.Errorf("%v, all servers shedding load: failure rate = %.3f, p99 = %v, want at most 0.35 and 60ms", p, got.failed, got.p99)
+			t.Errorf("policy %v, all servers shedding load: failure rate = %.3f, p99 = %v, want at most 0.35 and 60ms", p, got.failed, got.p99)
 		}
 		if late.p99 > 250*time.Millisecond || late.failed > 0 {
-			t.Errorf("%v, all servers delayed: p99 = %v, failure rate = %.3f, want at most 250ms and 0", p, late.p99, late.failed)
+			t.Errorf("policy %v, all servers delayed: p99 = %v, failure rate = %.3f, want at most 250ms and 0", p, late.p99, late.failed)
 		}
 	}
 }
@@ -296,7 +296,7 @@ func TestLoadReportsImproveOrPreserveTailLatency(t *testing.T) {
 					most = 0.5
 				}
 				if float64(with.p99) > most*float64(without.p99) {
-					t.Errorf("%v at load %v, %s: p99 with load reports = %v, want at most %v × %v (the p99 without reports)", p, load, f.name, with.p99, most, without.p99)
+					t.Errorf("policy %v at load %v, %s: p99 with load reports = %v, want at most %v × %v (the p99 without reports)", p, load, f.name, with.p99, most, without.p99)
 				}
 			}
 		}

@@ -63,18 +63,18 @@ func TestSubset(t *testing.T) {
 			top = max(top, n)
 		}
 		if len(pairs) != c.clients*c.k {
-			t.Errorf("%+v: got %d client-peer pairs in total, want %d for each client", c, len(pairs), c.k)
+			t.Errorf("case %+v: got %d client-peer pairs in total, want %d for each client", c, len(pairs), c.k)
 		}
 		if got := float64(top) / mean; got > c.most {
-			t.Errorf("%+v: the busiest peer has %.2f times the mean number of clients, want at most %v", c, got, c.most)
+			t.Errorf("case %+v: the busiest peer has %.2f times the mean number of clients, want at most %v", c, got, c.most)
 		}
 		_, without := subsets(peers[1:], clients, c.k)
 		if got := moved(pairs, without, peers[0]); got > c.moved {
-			t.Errorf("%+v: %.3f of the pairs moved when a peer left, want at most %v", c, got, c.moved)
+			t.Errorf("case %+v: %.3f of the pairs moved when a peer left, want at most %v", c, got, c.moved)
 		}
 		_, without = subsets(peers, clients[1:], c.k)
 		if got := moved(pairs, without, clients[0]); got > c.moved {
-			t.Errorf("%+v: %.3f of the pairs moved when a client left, want at most %v", c, got, c.moved)
+			t.Errorf("case %+v: %.3f of the pairs moved when a client left, want at most %v", c, got, c.moved)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestSubsetReturnsKPeersInSmallSets(t *testing.T) {
 			peers := names("p", c.peers)
 			for _, me := range clients {
 				if got := len(selector.Subset(peers, itself, clients, me, c.k)); got != c.k {
-					t.Errorf("%+v: the subset of %s has %d peers, want %d", c, me, got, c.k)
+					t.Errorf("case %+v: the subset of %s has %d peers, want %d", c, me, got, c.k)
 				}
 			}
 		}
@@ -132,7 +132,7 @@ func TestSubsetBoundsClientsPerPeer(t *testing.T) {
 	for _, c := range []struct{ clients, peers, k, most int }{{30, 10, 3, 10}, {20, 20, 1, 2}, {60, 6, 2, 22}} {
 		load, _ := subsets(names("p", c.peers), names("c", c.clients), c.k)
 		if got := slices.Max(slices.Collect(maps.Values(load))); got != c.most {
-			t.Errorf("%+v: the busiest peer has %d clients, want %d", c, got, c.most)
+			t.Errorf("case %+v: the busiest peer has %d clients, want %d", c, got, c.most)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func pickedPeers[T any](t testing.TB, s *selector.Selector[T], n int, id func(T)
 func expect(t testing.TB, when string, got []string, want ...string) {
 	t.Helper()
 	if !slices.Equal(got, want) {
-		t.Errorf("%s: got %q, want %q", when, got, want)
+		t.Errorf("%s: got peers %q, want %q", when, got, want)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestEachCooldownEndsIndependently(t *testing.T) {
 			expect(t, "both have failed", pickedPeers(t, s, 60, itself), "b", "c", "d", "e")
 			time.Sleep(1001 * time.Millisecond)
 			if got := pickedPeers(t, s, 60, itself); len(got) != 5 || !slices.Contains(got, short) {
-				t.Errorf("after a second: got %q, want %s among them", got, short)
+				t.Errorf("peers picked after the shorter cooldown ended = %q, want 5 including peer %s", got, short)
 			}
 			time.Sleep(time.Second)
 			expect(t, "after two seconds", pickedPeers(t, s, 60, itself), peers...)
@@ -77,7 +77,7 @@ func TestFailureStartsDoublingCooldown(t *testing.T) {
 				s.Report("b", errRefused, 0)
 				all("after a failure", "a", "c", "d")
 				if got := slices.Collect(s.All()); len(got) != 4 || got[3] != "b" {
-					t.Errorf("All() = %q, want 4 peers with b last", got)
+					t.Errorf("All() = %q, want 4 peers with peer \"b\" last", got)
 				}
 
 				time.Sleep(999 * time.Millisecond)
@@ -199,7 +199,7 @@ func TestViewFallsBackToCoolingPeers(t *testing.T) {
 		expect(t, "both cool", pickedPeers(t, as, 10, itself), "a1", "a2")
 		turn, err := as.Take(selector.Want{})
 		if err != nil || turn.Tier != selector.Cooling {
-			t.Errorf("Take() = tier %v, %v, want cooling", turn.Tier, err)
+			t.Errorf("Take() = tier %v, %v, want the tier \"cooling\"", turn.Tier, err)
 		}
 		turn.Done(nil, time.Millisecond) // ends the cool-down
 		expect(t, "one is back", pickedPeers(t, as, 10, itself), turn.Peer)
@@ -481,10 +481,10 @@ func TestHomeZoneIsPreferred(t *testing.T) {
 				}
 			}
 			if got := float64(home) / picks; math.Abs(got-c.want) > 0.01 {
-				t.Errorf("%+v: the home zone got %.3f of the picks, want %.3f", c, got, c.want)
+				t.Errorf("case %+v: the home zone got %.3f of the picks, want %.3f", c, got, c.want)
 			}
 			if got := s.Len(); got != c.home+c.away {
-				t.Errorf("%+v: Len() = %d, want %d", c, got, c.home+c.away)
+				t.Errorf("case %+v: Len() = %d, want %d", c, got, c.home+c.away)
 			}
 		})
 	}
@@ -502,7 +502,7 @@ func TestNearest(t *testing.T) {
 	s.Set([]string{"f", "e", "d", "c", "b", "a"})
 	expect(t, "nearest", pickedPeers(t, s, 30, itself), "a", "b", "c")
 	if got := slices.Collect(s.All())[3:]; !slices.Equal(got, []string{"d", "e", "f"}) {
-		t.Errorf("All() ends with %q, want d, e, f in order of RTT", got)
+		t.Errorf("All() ends with %q, want the peers \"d\", \"e\", \"f\" in order of RTT", got)
 	}
 	rtt["e"] = 10 * time.Microsecond
 	s.Set([]string{"f", "e", "d"})
@@ -561,7 +561,7 @@ func TestCancelReleasesLoadWithoutAnOutcome(t *testing.T) {
 			t.Errorf("%s has %d requests in flight after Cancel, want 0", st.Peer, st.Load)
 		}
 		if st.Peer == "d" && (st.Strikes != 1 || st.Tier != selector.Cooling) {
-			t.Errorf("after Cancel, peer d is in tier %v with %d strikes, want cooling with 1", st.Tier, st.Strikes)
+			t.Errorf("after Cancel, peer \"d\" has Tier = %v and Strikes = %d, want Tier = cooling and Strikes = 1", st.Tier, st.Strikes)
 		}
 	}
 }
@@ -663,7 +663,7 @@ func TestExcludedShareIsSpreadOverAllPeers(t *testing.T) {
 					t.Errorf("Take picked %s %d times, want %d", st.ID, got, want)
 				}
 				if got := ordered[st.ID]; got < want-c.within || got > want+c.within {
-					t.Errorf("%s came first %d times, want %d", st.ID, got, want)
+					t.Errorf("Order() yielded peer %s first %d times, want %d", st.ID, got, want)
 				}
 				if got := int(math.Round(2400 * st.Share)); got != want && c.policy != selector.ByKey {
 					t.Errorf("Explain predicts that %s gets %d picks, want %d", st.ID, got, want)
@@ -697,7 +697,7 @@ func TestSetLoads(t *testing.T) {
 			want = 0
 		}
 		if math.Abs(float64(n-want)) > 200 {
-			t.Errorf("%s has %d picks, want about %d", id, n, want)
+			t.Errorf("peer \"%s\" was picked %d times, want about %d", id, n, want)
 		}
 	}
 	s.SetLoads(func(string) (float64, bool) { return 0, false })
@@ -720,7 +720,7 @@ func TestFastestTriesNewcomers(t *testing.T) {
 			turns[p]++
 		}
 		if turns["fast"] <= turns["new"] || turns["new"] <= turns["slow"] {
-			t.Errorf("picks = %v, want fast > new > slow", turns)
+			t.Errorf("picks by peer = %v, want the most for \"fast\", then \"new\", then \"slow\"", turns)
 		}
 	})
 }
@@ -755,7 +755,7 @@ func TestFastestPenalizesLoadFarAboveMedian(t *testing.T) {
 				return map[string]float64{"a": c.median, "b": c.median, "c": c.load}[p], true
 			})
 			if got := pickedPeers(t, s, 30, itself); slices.Contains(got, "c") != c.picked {
-				t.Errorf("%+v: picked %q, want peer c among them = %v", c, got, c.picked)
+				t.Errorf("case %+v: picked peers = %q, want peer \"c\" picked = %v", c, got, c.picked)
 			}
 		})
 	}
@@ -768,7 +768,7 @@ func TestLeastLoadedScalesInFlightByReportedLoad(t *testing.T) {
 		s := ofLetters(selector.Config[string]{Policy: policy}, "a1 b1")
 		s.SetLoads(func(p string) (float64, bool) { return map[string]float64{"b": 1}[p], true })
 		if got := strings.Count(sequence(t, 300, taking(s, selector.Want{})), "b"); got < want[0] || got > want[1] {
-			t.Errorf("%v: the busy peer got %d of 300 picks, want %d to %d", policy, got, want[0], want[1])
+			t.Errorf("policy %v: the busy peer got %d of 300 picks, want %d to %d", policy, got, want[0], want[1])
 		}
 	}
 }

@@ -18,7 +18,7 @@ func TestNextWaitDoesNotWaitForSet(t *testing.T) {
 	select {
 	case name := <-picked:
 		if name != "anna" {
-			t.Errorf("NextWait() = %q, want anna", name)
+			t.Errorf("NextWait() = %q, want the peer \"anna\"", name)
 		}
 	case <-time.After(20 * time.Second):
 		t.Error("NextWait blocked on a concurrent Set, want it to return the available peer")

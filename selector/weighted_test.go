@@ -102,11 +102,11 @@ func TestWeightedIsExactAndSmooth(t *testing.T) {
 		}
 		for _, b := range backends(weights...) {
 			if want := 10 * b.weight / common; turns[b.name] != want {
-				t.Errorf("%v: %s of weight %d got %d picks in ten periods, want %d", weights, b.name, b.weight, turns[b.name], want)
+				t.Errorf("weights %v: peer %s of weight %d got %d picks in ten periods, want %d", weights, b.name, b.weight, turns[b.name], want)
 			}
 			even := float64(sum) / float64(b.weight)
 			if float64(gap[b.name]) > 1.5*even+2 {
-				t.Errorf("%v: %s of weight %d waited %d picks, want close to the even spacing of %.1f", weights, b.name, b.weight, gap[b.name], even)
+				t.Errorf("weights %v: peer %s of weight %d waited %d picks, want close to the even spacing of %.1f", weights, b.name, b.weight, gap[b.name], even)
 			}
 		}
 	}
@@ -129,12 +129,12 @@ func TestWeightedHandlesExtremeWeights(t *testing.T) {
 		turns := tally(t, picks, s.Next)
 		for i, want := range c.want {
 			if got := float64(turns[fmt.Sprint("b", i)]) / picks; math.Abs(got-want) > 0.001 {
-				t.Errorf("%v: weight %d got %.4f of the picks, want %.4f", c.weights, c.weights[i], got, want)
+				t.Errorf("weights %v: the peer of weight %d got %.4f of the picks, want %.4f", c.weights, c.weights[i], got, want)
 			}
 		}
 		for i, w := range c.weights {
 			if n := turns[fmt.Sprint("b", i)]; (w > 0) != (n > 0) {
-				t.Errorf("%v: weight %d got %d picks, want picks exactly for positive weights", c.weights, w, n)
+				t.Errorf("weights %v: the peer of weight %d got %d picks, want picks if and only if its weight is positive", c.weights, w, n)
 			}
 		}
 	}
@@ -150,7 +150,7 @@ func TestPeersSharePicksEquallyWhenNoWeightIsPositive(t *testing.T) {
 	}
 	turn, err := s.Take(selector.Want{})
 	if err != nil || turn.Tier != selector.LastResort {
-		t.Errorf("Take() = tier %v, %v, want last_resort", turn.Tier, err)
+		t.Errorf("Take() = tier %v, %v, want the tier \"last_resort\"", turn.Tier, err)
 	}
 }
 
@@ -252,7 +252,7 @@ func TestWeightChangeRescalesWaitUntilNextPick(t *testing.T) {
 			peers[0].weight = c.to
 			s.Set(peers)
 			if got := wait(t, s, "b0"); got < c.want-3 || got > c.want+4 {
-				t.Errorf("%+v: after its pick %d, b0 waited %d more picks, want about %d", c, turns, got, c.want)
+				t.Errorf("case %+v: after its pick %d, b0 waited %d more picks, want about %d", c, turns, got, c.want)
 			}
 		}
 	}
@@ -343,7 +343,7 @@ func TestRandomPicksFollowWeights(t *testing.T) {
 			// Ties go to the first position drawn, so the result still follows the weights. The
 			// tolerance of 0.01 is six standard deviations.
 			if got := float64(turns[fmt.Sprint("b", i)]) / picks; math.Abs(got-w/8) > 0.01 {
-				t.Errorf("%v: weight %v got %.3f of the picks, want %.3f", p, w, got, w/8)
+				t.Errorf("policy %v: weight %v got %.3f of the picks, want %.3f", p, w, got, w/8)
 			}
 		}
 	}

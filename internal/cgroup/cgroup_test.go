@@ -18,7 +18,7 @@ func TestMemoryLimit(t *testing.T) {
 		{"memory/memory.limit_in_bytes", "268435456\n", 256 << 20},
 	} {
 		if got := memoryLimit(fstest.MapFS{tt.file: {Data: []byte(tt.text)}}); got != tt.want {
-			t.Errorf("%+v: memoryLimit() = %d, want %d", tt, got, tt.want)
+			t.Errorf("case %+v: memoryLimit() = %d, want %d", tt, got, tt.want)
 		}
 	}
 }

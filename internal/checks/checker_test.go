@@ -185,11 +185,11 @@ func TestHealthChangesAtRiseAndFallThresholds(t *testing.T) {
 		}
 		s.set(nil)
 		if n := until("critical"); n != 3 {
-			t.Errorf("became critical after %d results, want 3", n)
+			t.Errorf("the check became critical after %d failed probes, want 3", n)
 		}
 		s.set(respondWith(okResponse))
 		if n := until("passing"); n != 2 {
-			t.Errorf("became passing after %d results, want 2", n)
+			t.Errorf("the check became passing after %d successful probes, want 2", n)
 		}
 		// A good result after two bad ones resets the count.
 		for range 3 {
@@ -281,7 +281,7 @@ func TestSilentTargetsDelayNoOtherCheck(t *testing.T) {
 			},
 			OnChange: func(name string) {
 				if name != "web" {
-					t.Errorf("OnChange was called for %s, want only web", name)
+					t.Errorf("OnChange was called for %s, want only the service \"web\"", name)
 				}
 			},
 		})
@@ -305,7 +305,7 @@ func TestSilentTargetsDelayNoOtherCheck(t *testing.T) {
 		}
 		_ = c.Set("s1")
 		if _, known := c.Status("s1"); known {
-			t.Error("s1 still has a status after its check was removed")
+			t.Error("service \"s1\" still has a status after its check was removed")
 		}
 		c.Close()
 		c.Close()

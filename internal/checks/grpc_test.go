@@ -78,7 +78,7 @@ func TestGRPCCheckInterpretsHealthResponses(t *testing.T) {
 			st, _ = c.Status(service + "x")
 		}
 		if got := st.Health + " " + st.Output; got != want {
-			t.Errorf("service %q: got %s, want %s", service, got, want)
+			t.Errorf("gRPC check of service %q: health and output = %s, want %s", service, got, want)
 		}
 	}
 }

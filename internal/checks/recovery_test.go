@@ -110,7 +110,7 @@ func TestCrashLoopLimitsReturnsToRotation(t *testing.T) {
 				a := startCrashingApp(t, tt.rise)
 				tt.before(a)
 				if got := a.crashLoop(tt.atEachStart...); got != tt.wantReturns {
-					t.Errorf("returned to rotation %d times, want %d", got, tt.wantReturns)
+					t.Errorf("the service returned to rotation %d times, want %d", got, tt.wantReturns)
 				}
 			})
 		})

@@ -172,7 +172,7 @@ func TestRedirectsStayOnSameHostAndPort(t *testing.T) {
 			}}
 			k := checks.Start(checks.Config{Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if addr != "10.0.0.1:8080" {
-					t.Errorf("%+v: the check dialled %s, want only 10.0.0.1:8080", c, addr)
+					t.Errorf("case %+v: the check dialled %s, want only 10.0.0.1:8080", c, addr)
 				}
 				return s.dial(ctx, network, addr)
 			}})
@@ -183,7 +183,7 @@ func TestRedirectsStayOnSameHostAndPort(t *testing.T) {
 			}
 			time.Sleep(time.Second)
 			if st := webStatus(t, k); second != c.want || (st.Health == checks.Passing) != (c.want != "") {
-				t.Errorf("%+v: second request = %q, status = %+v, want %q, and passing only if the redirect is followed", c, second, st, c.want)
+				t.Errorf("case %+v: second request = %q, status = %+v, want %q, and passing only if the redirect is followed", c, second, st, c.want)
 			}
 		})
 	}

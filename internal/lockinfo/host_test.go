@@ -29,7 +29,7 @@ func TestCandidateOfHost(t *testing.T) {
 		set := api.ShardSet{Plain: tt.plain, Hosts: []api.ShardHost{{Node: "bystander"}, {Node: tt.node, Owned: 1}}}
 		host, found := lockinfo.CandidateOfHost(set, member)
 		if found != tt.want || found != (host.Owned == 1) {
-			t.Errorf("%+v: CandidateOfHost() = %+v, %v, want found = %v", tt, host, found, tt.want)
+			t.Errorf("case %+v: CandidateOfHost() = %+v, %v, want found = %v", tt, host, found, tt.want)
 		}
 	}
 }

@@ -29,7 +29,7 @@ func TestSleep(t *testing.T) {
 		first := retry.Sleep(ctx, 2*time.Second)
 		second := retry.Sleep(ctx, 2*time.Second)
 		if !first || second || time.Since(start) != 3*time.Second {
-			t.Errorf("two Sleep calls returned %v and %v after %v, want true and false after 3s", first, second, time.Since(start))
+			t.Errorf("two 2s Sleep calls under a 3s deadline returned %v and %v after %v, want true and false after 3s", first, second, time.Since(start))
 		}
 	})
 }

@@ -79,7 +79,7 @@ func TestGeneratedExpressionsFollowCron(t *testing.T) {
 		text := strings.Join([]string{"CRON_TZ=UTC", minute, hour, day, month, weekday}, " ")
 		s, err := Parse(text)
 		if err != nil {
-			t.Fatalf("Parse(%q): %v", text, err)
+			t.Fatalf("Parse(%q) failed: %v", text, err)
 		}
 		for range 5 {
 			start := time.Date(2026, 1, 1, 0, r.IntN(4*365*24*60), 0, 0, time.UTC)

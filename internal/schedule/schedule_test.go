@@ -31,11 +31,11 @@ func TestExpectationComputesTimeUntilOverdue(t *testing.T) {
 	} {
 		schedule, err := Parse(tt.expect)
 		if err != nil {
-			t.Fatalf("%s: Parse: %v", name, err)
+			t.Fatalf("%s: Parse failed: %v", name, err)
 		}
 		start, _ := time.Parse(time.RFC3339, tt.start)
 		if got := schedule.Expectation(start, 10*time.Minute, 2*time.Minute).Expect.String(); got != tt.want {
-			t.Errorf("%s: Expectation().Expect = %s, want %s", name, got, tt.want)
+			t.Errorf("%s: time until the job is overdue = %s, want %s", name, got, tt.want)
 		}
 	}
 }

@@ -121,10 +121,10 @@ func TestPasswordAndTokenAreDecodedAndTrimmed(t *testing.T) {
 	} {
 		path := writeSecret(t, c.content, 0o600)
 		if got, err := ReadPassword(path); got != c.password || err != nil {
-			t.Errorf("%q: password %q, %v; want %q", c.content, got, err, c.password)
+			t.Errorf("ReadPassword(file containing %q) = %q, %v, want %q", c.content, got, err, c.password)
 		}
 		if got, err := Token(path); got != c.token || (err == nil) != (c.token != "") {
-			t.Errorf("%q: token %q, %v; want %q", c.content, got, err, c.token)
+			t.Errorf("token read from a file containing %q = %q (error %v), want %q", c.content, got, err, c.token)
 		}
 	}
 }
@@ -153,6 +153,6 @@ func TestErrorsNameTheFix(t *testing.T) {
 		}
 	}
 	if token, err := Token(open); token != "CANARY" {
-		t.Errorf("Token(world-readable file) = %q, %v, want CANARY", token, err)
+		t.Errorf("Token(world-readable file) = %q, %v, want the token \"CANARY\"", token, err)
 	}
 }

@@ -186,7 +186,7 @@ func checkWarning(t testing.TB, name, got, want string) {
 	t.Helper()
 	if want == "" {
 		if got != "" {
-			t.Errorf("%s: warning %q, want none", name, got)
+			t.Errorf("%s: Choose warned %q, want no warning", name, got)
 		}
 		return
 	}
@@ -315,7 +315,7 @@ func TestChooseReturnsALocalAddressOnRealHost(t *testing.T) {
 		c := Chooser{Bind: netip.MustParseAddr(bind)}
 		got, err := c.Choose(t.Context(), Peers{})
 		if err != nil {
-			t.Fatalf("Choose when bound to %s: %v", bind, err)
+			t.Fatalf("Choose with the bind address %s failed: %v", bind, err)
 		}
 		t.Logf("bound to %s: %s %s", bind, got.Addr, got.Warning)
 		if l, err := net.Listen("tcp", netip.AddrPortFrom(got.Addr, 0).String()); err != nil {

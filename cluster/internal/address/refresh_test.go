@@ -72,11 +72,11 @@ func TestRepeatedChooseLimitsHostLookups(t *testing.T) {
 		m.routed = 0
 		for range 10 {
 			if _, err := c.Choose(t.Context(), many); err != nil {
-				t.Errorf("%+v: Choose: %v", tt, err)
+				t.Errorf("case %+v: Choose failed: %v", tt, err)
 			}
 		}
 		if m.listed > 0 || m.routed != tt.routed {
-			t.Errorf("%+v: %d interface listings and %d route lookups, want 0 and %d", tt, m.listed, m.routed, tt.routed)
+			t.Errorf("case %+v: ten Choose calls made %d interface listings and %d route lookups, want 0 listings and %d lookups", tt, m.listed, m.routed, tt.routed)
 		}
 	}
 }
@@ -107,7 +107,7 @@ func TestChooseResolvesHostnameOnceAMinute(t *testing.T) {
 				}
 			}
 			if len(dns.asked) != lookups {
-				t.Errorf("%d look-ups in a minute, want %d", len(dns.asked), lookups)
+				t.Errorf("Choose made %d DNS lookups in a minute, want %d", len(dns.asked), lookups)
 			}
 		}
 		dns.hosts["me"] = "198.51.100.8 198.51.100.7"

@@ -270,7 +270,7 @@ func TestSeedLooksTargetsUpInParallel(t *testing.T) {
 			t.Errorf("Resolve took %s, want 1s plus 1s for each batch of %d lookups", took, maxSRVLookups)
 		}
 		if dns.busiest != maxSRVLookups {
-			t.Errorf("%d look-ups at a time, want %d", dns.busiest, maxSRVLookups)
+			t.Errorf("Resolve ran up to %d concurrent DNS lookups, want %d", dns.busiest, maxSRVLookups)
 		}
 	})
 }

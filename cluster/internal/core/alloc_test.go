@@ -28,14 +28,14 @@ func TestLargeTableIsLearnedWithoutFlooding(t *testing.T) {
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, now)
 	out := c.Step(now, Table{From: recOf(1).ID, Records: tableOf(n)})
 	if got := len(out.Changes); got != n-1 {
-		t.Errorf("%d changes, want %d", got, n-1)
+		t.Errorf("merging a large member table reported %d changes, want %d (one for each other member)", got, n-1)
 	}
 	if len(out.Logs) != 1 {
-		t.Errorf("%d log lines, want 1", len(out.Logs))
+		t.Errorf("merging a large member table logged %d lines, want 1", len(out.Logs))
 	}
 	for _, s := range out.Sends {
 		if m, ok := s.Msg.(Gossip); ok && len(m.Records) == 1 && m.Records[0].ID != c.self.ID {
-			t.Fatalf("the newcomer rebroadcast the record of %v, want only its own", m.Records[0].ID)
+			t.Fatalf("the new member rebroadcast the record of %v, want only its own", m.Records[0].ID)
 		}
 	}
 	wants := func(out *Output) (n int) {
@@ -47,9 +47,9 @@ func TestLargeTableIsLearnedWithoutFlooding(t *testing.T) {
 		return n
 	}
 	if got := wants(c.Step(now+time.Second, Tick{})); got != fetchBurst {
-		t.Errorf("the newcomer requested %d records in one tick, want %d", got, fetchBurst)
+		t.Errorf("the new member requested %d records in one tick, want %d", got, fetchBurst)
 	}
 	if got := wants(c.Step(now+2*time.Second, Tick{})); got != fetchBurst {
-		t.Errorf("the newcomer requested %d records in the next tick, want %d", got, fetchBurst)
+		t.Errorf("the new member requested %d records in the next tick, want %d", got, fetchBurst)
 	}
 }

@@ -150,7 +150,7 @@ func BenchmarkDeathAndReturn(b *testing.B) {
 				c.Step(now, VoteReceived{Vote{About: about.ID, From: v, Incarnation: about.Incarnation, Seq: seq, Evidence: Refuses}})
 			}
 			if about.State != Failed {
-				b.Fatalf("state %v, want failed", about.State)
+				b.Fatalf("member state = %v, want failed", about.State)
 			}
 			rec := c.table.export(about)
 			rec.Incarnation = rec.Incarnation + 1

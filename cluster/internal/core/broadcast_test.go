@@ -55,7 +55,7 @@ func TestVerdictFanoutDependsOnClusterSize(t *testing.T) {
 		r.wait(crashObjectionWait)
 		to := slices.Compact(slices.Sorted(slices.Values(r.newsRecipients(r.subject.ID))))
 		if len(to) != want || !slices.Contains(to, r.subject.ID) {
-			t.Errorf("cluster of %d: the verdict was sent to %d members, want %d including the suspected member", members, len(to), want)
+			t.Errorf("cluster of %d: the failure report was sent to %d members, want %d including the suspected member", members, len(to), want)
 		}
 	}
 }

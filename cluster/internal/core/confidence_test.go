@@ -133,7 +133,7 @@ func TestPeerTrustsViewWhileStreamsOpen(t *testing.T) {
 		join(5)
 		r.wait(time.Second)
 		if got := r.confidence.doubtSince > 0; got != want {
-			t.Errorf("%v after the first newcomer: peer distrusts its view = %v, want %v", age, got, want)
+			t.Errorf("%v after the first new member joined: peer distrusts its view = %v, want %v", age, got, want)
 		}
 	}
 }
@@ -214,7 +214,7 @@ func TestPeerTrustsViewAgainOnceNeighboursRespond(t *testing.T) {
 		}
 		r.wait(TickEvery)
 		if got := r.confidence.doubtSince == 0; got != ends {
-			t.Errorf("neighbours %s: view trusted again = %v, want %v", partners, got, ends)
+			t.Errorf("neighbour states %s (h = responding, s = suspect): peer trusts its view again = %v, want %v", partners, got, ends)
 		}
 	}
 }
@@ -228,11 +228,11 @@ func TestFailureVerdictIsDelayedWhenFewNeighboursRespond(t *testing.T) {
 	r.votes("ssss..")
 	r.wait(degradedObjectionWait - 50*time.Millisecond)
 	if r.subject.State != Alive {
-		t.Errorf("state before degradedObjectionWait = %v, want alive", r.subject.State)
+		t.Errorf("member state before the extended wait for opposing votes = %v, want alive", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
 	if r.subject.State != Suspect {
-		t.Errorf("state after degradedObjectionWait = %v, want suspect", r.subject.State)
+		t.Errorf("member state after the extended wait for opposing votes = %v, want suspect", r.subject.State)
 	}
 }
 
@@ -244,7 +244,7 @@ func TestIsolatedPeerDoesNotVoteAgainstOtherMembers(t *testing.T) {
 	}
 	r.wait(silentAfter - 50*time.Millisecond)
 	if r.confidence.cutOff {
-		t.Fatal("cutOff = true before silentAfter has passed, want false")
+		t.Fatal("the peer considers itself isolated before the silentAfter timeout, want it to wait")
 	}
 	r.sends = nil
 	r.wait(silenceObjectionWait + 100*time.Millisecond)
@@ -267,7 +267,7 @@ func TestIsolatedPeerDoesNotVoteAgainstOtherMembers(t *testing.T) {
 		}
 	}
 	if r.self.State != Suspect || r.self.Cause != Deaf {
-		t.Errorf("own state = %v %v, want suspect deaf", r.self.State, r.self.Cause)
+		t.Errorf("own state and cause = %v %v, want suspect with the cause \"deaf\" (receives no packets)", r.self.State, r.self.Cause)
 	}
 	clear(r.quiet)
 	r.wait(recoverTicks * TickEvery)
@@ -277,7 +277,7 @@ func TestIsolatedPeerDoesNotVoteAgainstOtherMembers(t *testing.T) {
 		}
 	}
 	if r.self.State != Alive || r.self.Incarnation != 2 {
-		t.Errorf("own incarnation and state = %d %v, want 2 alive", r.self.Incarnation, r.self.State)
+		t.Errorf("own incarnation and state = %d %v, want \"2 alive\"", r.self.Incarnation, r.self.State)
 	}
 }
 
@@ -310,7 +310,7 @@ func TestIsolatedPeerShowsSWIMVerdict(t *testing.T) {
 	r.wait(silentAfter + TickEvery)
 	r.step(SwimStatus{Peer: far, Dead: true})
 	if got := r.shownAs(far); got != "failed unreachable" || r.table.rows[far].State != Alive {
-		t.Errorf("the member is shown as %q and is %v in the table, want failed unreachable and alive", got, r.table.rows[far].State)
+		t.Errorf("the member is shown as %q, want \"failed unreachable\"; its state in the table is %v, want alive", got, r.table.rows[far].State)
 	}
 }
 
@@ -380,7 +380,7 @@ func TestPeerLogsAndRedialsWhenIsolationEnds(t *testing.T) {
 		t.Errorf("dials = %v, want only member %d", out.Dials, idle)
 	}
 	if got := r.contacted(TickEvery); got[lost] != 1 {
-		t.Errorf("contacts = %v, want one with the failed member %d", got, lost)
+		t.Errorf("members contacted = %v, want one with the failed member %d", got, lost)
 	}
 }
 
@@ -393,7 +393,7 @@ func TestPingAckMarksMemberAliveInDistrustedView(t *testing.T) {
 	before := r.shownAs(far)
 	r.step(Ack{Peer: far, Hash: r.Hash()})
 	if before != "suspect overdue" || r.shownAs(far) != "alive" {
-		t.Errorf("the member is shown as %q before its ack and %q after, want suspect overdue and alive", before, r.shownAs(far))
+		t.Errorf("the member is shown as %q before its ack and %q after, want \"suspect overdue\" before and \"alive\" after", before, r.shownAs(far))
 	}
 }
 
@@ -407,7 +407,7 @@ func TestIsolatedPeerDoesNotAssumeBlockedUDP(t *testing.T) {
 		r.wait(udpBlockedAfter + TickEvery)
 		r.step(HeardAgain{Peer: r.subject.ID})
 		if got := r.now-r.antiEntropy.lastAckAt > udpBlockedAfter; got != heard {
-			t.Errorf("neighbours heard = %v: UDP considered blocked = %v, want %v", heard, got, heard)
+			t.Errorf("with neighbours responding = %v: peer considers UDP blocked = %v, want %v", heard, got, heard)
 		}
 	}
 }
@@ -428,12 +428,12 @@ func TestOldHeartbeatsAreDiscardedWhenNeighboursFallSilentAgain(t *testing.T) {
 		r.wait(time.Second)
 		r.step(Beats{[]Beat{{Peer: far, Count: 1}}})
 		if got := r.shownAs(far); got != "alive" || r.confidence.doubtSince == 0 {
-			t.Fatalf("%s: member shown as %q, peer distrusts its view = %v, want alive and true", why, got, r.confidence.doubtSince > 0)
+			t.Fatalf("%s: the member is shown as %q, want \"alive\"; peer distrusts its view = %v, want true", why, got, r.confidence.doubtSince > 0)
 		}
 		r.hearOnly(last...)
 		r.wait(silentAfter + TickEvery)
 		if got := r.shownAs(far); got != "suspect overdue" {
-			t.Errorf("%s: an unwatched member is shown as %q, want suspect overdue", why, got)
+			t.Errorf("%s: an unwatched member is shown as %q, want \"suspect overdue\"", why, got)
 		}
 	}
 }
@@ -450,6 +450,6 @@ func TestPeerTrustsViewAgainDespiteOneBrokenLink(t *testing.T) {
 	r.vote(1, Hears)
 	r.wait(TickEvery)
 	if got := r.shownAs(r.subject.ID); r.confidence.doubtSince > 0 || got != "alive" {
-		t.Errorf("view doubted = %v, neighbour shown as %s, want false and alive", r.confidence.doubtSince > 0, got)
+		t.Errorf("peer distrusts its view = %v, want false; the neighbour is shown as %s, want alive", r.confidence.doubtSince > 0, got)
 	}
 }

@@ -45,7 +45,7 @@ func TestGossipedVerdictNeedsConfirmationIfPartitionIsPossible(t *testing.T) {
 		tt.before(r)
 		r.receiveNews(tt.from, tt.news)
 		if got := formatRec(&r.subject.Record); (got == tt.news) != tt.counts {
-			t.Errorf("%s: record = %q after the gossip %q, want applied = %v", tt.why, got, tt.news, tt.counts)
+			t.Errorf("%s: record = %q after the gossip %q, want gossip applied = %v", tt.why, got, tt.news, tt.counts)
 		}
 	}
 }
@@ -70,7 +70,7 @@ func TestPeerThatDistrustsItsViewGossipsSuspicionsWithoutSender(t *testing.T) {
 		r.out.reset()
 		r.broadcaster.sendRows([]ID{recOf(1).ID}, r.subject)
 		if got := r.out.Sends[0].Msg.(Gossip).From == r.self.ID; got != tt.vouches {
-			t.Errorf("%+v: gossip names this peer as its sender = %v, want %v", tt, got, tt.vouches)
+			t.Errorf("case %+v: gossip names this peer as its sender = %v, want %v", tt, got, tt.vouches)
 		}
 	}
 }
@@ -89,18 +89,18 @@ func TestMostSeverePendingVerdictTakesEffect(t *testing.T) {
 	}
 	table("1 suspect overdue")
 	if newsTo(r.sends, r.subject.ID, r.subject.ID) == nil || !r.askedForVotes() {
-		t.Error("the suspected member or its neighbours were not asked to confirm the verdict")
+		t.Error("the suspected member or its neighbours were not asked to confirm the failure report")
 	}
 	r.wait(verdictConfirmWait / 2)
 	table("1 failed crashed")
 	table("1 suspect overdue")
 	r.wait(verdictConfirmWait/2 - 50*time.Millisecond)
 	if r.subject.State != Alive {
-		t.Errorf("state before verdictConfirmWait = %v, want alive", r.subject.State)
+		t.Errorf("member state while the failure report awaits confirmation = %v, want alive", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
 	if got := formatRec(&r.subject.Record); got != "1 failed crashed" {
-		t.Errorf("record = %q, want the most severe verdict, 1 failed crashed", got)
+		t.Errorf("member record = %q, want the most severe report, \"1 failed crashed\" (incarnation, state, cause)", got)
 	}
 }
 
@@ -153,7 +153,7 @@ func TestMemberGetsTimeToRefuteAfterPartition(t *testing.T) {
 	}
 	r.wait(verdictConfirmWait / 2)
 	if got := formatRec(&r.subject.Record); got != "1 alive" {
-		t.Errorf("record = %q while the member still has time to refute, want 1 alive", got)
+		t.Errorf("record = %q while the member still has time to refute, want \"1 alive\" (incarnation and state)", got)
 	}
 }
 
@@ -224,7 +224,7 @@ func TestNewIncarnationClearsSilenceAndCrashEvidence(t *testing.T) {
 		r.receiveNews(r.subject.ID, "2 alive")
 		r.tickNow()
 		if a := r.subject; r.watches.ownVote(a) != want || len(a.votes) > 0 || a.accusedSince != 0 || a.dialRefusedSince != 0 {
-			t.Errorf("evidence %v, then a new incarnation: own vote = %v, want %v; %d votes and accusedSince = %v, want all cleared", said, r.watches.ownVote(a), want, len(a.votes), a.accusedSince)
+			t.Errorf("after evidence %v and a new incarnation: own vote = %v, want %v; stored votes = %d and accusedSince = %v, want these and dialRefusedSince to be 0", said, r.watches.ownVote(a), want, len(a.votes), a.accusedSince)
 		}
 	}
 }
@@ -257,7 +257,7 @@ func TestVotesForFutureIncarnationAreKept(t *testing.T) {
 		}
 		r.receiveNews(r.subject.ID, "2 alive")
 		if got := formatRec(&r.subject.Record); got != "2 suspect overdue" {
-			t.Errorf("after %s: record = %q, want 2 suspect overdue", before, got)
+			t.Errorf("after %s: record = %q, want \"2 suspect overdue\" (incarnation and state)", before, got)
 		}
 	}
 }
@@ -270,7 +270,7 @@ func TestVoteRequestIsRepeatedWhileNeighboursDisagree(t *testing.T) {
 		r.askedForVotes()
 		r.wait(50 * time.Millisecond)
 		if got := r.askedForVotes(); got != want {
-			t.Errorf("votes %s: vote request repeated = %v, want %v", votes, got, want)
+			t.Errorf("with the votes %s (s = silent, h = heard): vote request repeated = %v, want %v", votes, got, want)
 		}
 	}
 }
@@ -282,11 +282,11 @@ func TestPeerOutOfRotationDelaysVerdicts(t *testing.T) {
 	r.votes("ss....")
 	r.wait(degradedObjectionWait - 50*time.Millisecond)
 	if r.subject.State != Alive {
-		t.Errorf("state before degradedObjectionWait = %v, want alive", r.subject.State)
+		t.Errorf("member state before the extended wait for opposing votes = %v, want alive", r.subject.State)
 	}
 	r.wait(50 * time.Millisecond)
 	if r.subject.State != Suspect {
-		t.Errorf("state after degradedObjectionWait = %v, want suspect", r.subject.State)
+		t.Errorf("member state after the extended wait for opposing votes = %v, want suspect", r.subject.State)
 	}
 }
 

@@ -95,7 +95,7 @@ func TestSelfReportedSuspicionAppliesImmediately(t *testing.T) {
 		rec.Cause = in.Cause
 		r.step(Table{From: recOf(1).ID, Records: []Record{rec}})
 		if r.subject.State != want {
-			t.Errorf("table with %s: state = %v, want %v", says, r.subject.State, want)
+			t.Errorf("after merging a table with the record %s: member state = %v, want %v", says, r.subject.State, want)
 		}
 	}
 }

@@ -65,7 +65,7 @@ func TestRingNeighboursWatchEachOther(t *testing.T) {
 			for _, r := range c.table.byID {
 				decides := slices.Contains(c.watches.voteRecipients(nil, r), c.self)
 				if decides != (r.watch != nil) {
-					t.Errorf("cluster of %d: member %d is a voter for member %d = %v, is its watcher = %v, want both the same", n, c.self.ID, r.ID, decides, r.watch != nil)
+					t.Errorf("cluster of %d: member %d votes on member %d = %v, but watches that member = %v; want every watcher, and nobody else, to vote", n, c.self.ID, r.ID, decides, r.watch != nil)
 				}
 			}
 		}
@@ -89,7 +89,7 @@ func TestDepartedNeighbourIsNoLongerWatched(t *testing.T) {
 		t.Errorf("Closes = %v, want one entry that closes both streams to the departed member", out.Closes)
 	}
 	if len(r.watches.partners) != 5 || r.subject.watch != nil {
-		t.Errorf("%d neighbours, want 5", len(r.watches.partners))
+		t.Errorf("the peer watches %d neighbours after one left, want 5 without the departed member", len(r.watches.partners))
 	}
 }
 
@@ -129,10 +129,10 @@ func TestSilentNeighbourIsRedialledBeforeFailureVote(t *testing.T) {
 		return n
 	}
 	if n := dials(redialAfter); n != 0 {
-		t.Errorf("%d dials before %v of silence, want 0", n, redialAfter)
+		t.Errorf("the neighbour was dialled %d times before %v of silence, want 0", n, redialAfter)
 	}
 	if n := dials(silentAfter - redialAfter); n != 1 {
-		t.Errorf("%d dials before silentAfter, want 1", n)
+		t.Errorf("the silent neighbour was dialled %d times before the silentAfter timeout, want 1", n)
 	}
 	if n := dials(3 * time.Second); n != 0 {
 		t.Errorf("%d more dials while one is in flight, want 0", n)
@@ -190,7 +190,7 @@ func TestDataBeforeStreamBreakIsNotASignOfLife(t *testing.T) {
 	r.quiet[r.subject.ID] = true
 	r.wait(silentAfter + TickEvery)
 	if got := r.subject.watch.evidence; got != Refuses {
-		t.Errorf("evidence after a refusal and then silence = %v, want Refuses", got)
+		t.Errorf("evidence after a refused connection and then silence = %v, want Refuses", got)
 	}
 }
 
@@ -268,7 +268,7 @@ func TestLocallyUnreachableMemberStaysAliveInTable(t *testing.T) {
 	r.wait(TickEvery)
 	in, _ := r.Shown(r.subject.ID)
 	if got := verdict(in.ShownState, in.ShownCause); got != "suspect unreachable" || r.subject.State != Alive {
-		t.Errorf("the member is shown as %q and is %v in the table, want suspect unreachable and alive", got, r.subject.State)
+		t.Errorf("the member is shown as %q, want \"suspect unreachable\"; its state in the table is %v, want alive", got, r.subject.State)
 	}
 	r.subject.watch.startedAt = 0
 	r.step(StreamUp{Peer: r.subject.ID, Outbound: true})
@@ -433,7 +433,7 @@ func TestSilentNeighboursAreRedialledRoundRobin(t *testing.T) {
 		r.now += redialAfter + TickEvery
 		r.tickNow()
 		if len(r.out.Dials) != watchWidth {
-			t.Errorf("%d dials in a tick, want %d", len(r.out.Dials), watchWidth)
+			t.Errorf("the peer started %d dials in one tick, want %d", len(r.out.Dials), watchWidth)
 		}
 		for _, d := range slices.Clone(r.out.Dials) {
 			r.step(DialDone{Peer: d.Peer, Result: TimedOut})
@@ -564,7 +564,7 @@ func TestDelaysCountAsLossOnlyOnWorkingStreams(t *testing.T) {
 		first := r.self.Cause
 		r.tickNow()
 		if first != tt.want || r.self.Cause != tt.want {
-			t.Errorf("%s: own cause = %q, and %q after a tick, want %q", tt.why, first, r.self.Cause, tt.want)
+			t.Errorf("%s: the peer's own failure cause = %q before a tick and %q after, want %q both times", tt.why, first, r.self.Cause, tt.want)
 		}
 	}
 }
@@ -609,7 +609,7 @@ func TestPausedPeerDoesNotReportIsolation(t *testing.T) {
 		r.step(Stall{Gap: time.Minute})
 		r.step(Tick{})
 		if s := r.Stats(); s.CutOff || r.watches.countHeard() != heard {
-			t.Errorf("%d neighbours heard before the process pause: CutOff = %v, countHeard() = %d, want false and the same count", heard, s.CutOff, r.watches.countHeard())
+			t.Errorf("with %d neighbours responding before the process pause: CutOff = %v, want false; responding neighbours = %d, want the count unchanged", heard, s.CutOff, r.watches.countHeard())
 		}
 	}
 }
@@ -649,7 +649,7 @@ func TestRepeatedProcessPausesExpireFailureVotesButNotAliveVotes(t *testing.T) {
 		r.step(Tick{Links: []Link{{Peer: r.subject.ID, LastHeard: r.now - time.Second}}})
 	}
 	if got := r.voting.countVotes(r.subject); got.hearing != 2 || got.accusing != 0 {
-		t.Errorf("countVotes() = %+v, want 2 hearing and 0 accusing", got)
+		t.Errorf("countVotes() = %+v, want 2 alive votes (hearing) and 0 failure votes (accusing)", got)
 	}
 }
 

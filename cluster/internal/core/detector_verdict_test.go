@@ -170,7 +170,7 @@ func TestVotesProduceExpectedVerdict(t *testing.T) {
 			r.votes(tt.votes)
 			r.wait(tt.wait)
 			if got := verdict(r.subject.State, r.subject.Cause); got != tt.want {
-				t.Errorf("votes %s: verdict after %v = %q, want %q", tt.votes, tt.wait, got, tt.want)
+				t.Errorf("with the votes %s: member state after %v = %q, want %q", tt.votes, tt.wait, got, tt.want)
 			}
 		})
 	}
@@ -225,7 +225,7 @@ func TestOnlyNewestValidVotePerNeighbourCounts(t *testing.T) {
 			r.Core.now = r.now
 			c := r.voting.countVotes(r.subject)
 			if got := fmt.Sprint(c.accusing, c.hearing); got != tt.want {
-				t.Errorf("accusing and hearing votes = %s, want %s", got, tt.want)
+				t.Errorf("counts of failure votes and alive votes = %s, want %s", got, tt.want)
 			}
 		})
 	}
@@ -258,7 +258,7 @@ func TestVoteForOtherIncarnationKeepsVerdict(t *testing.T) {
 		r.sends = nil
 		r.step(VoteReceived{Vote{About: rec.ID, From: recOf(1).ID, Incarnation: incarnation, Seq: 9, Evidence: Hears}})
 		if got := verdict(r.subject.State, r.subject.Cause); got != "suspect overdue" || r.subject.Incarnation != 2 {
-			t.Errorf("vote for incarnation %d: record = %d %s, want 2 suspect overdue", incarnation, r.subject.Incarnation, got)
+			t.Errorf("vote for incarnation %d: record = %d %s, want \"2 suspect overdue\" (incarnation and state)", incarnation, r.subject.Incarnation, got)
 		}
 		if n := newsTo(r.sends, recOf(1).ID, rec.ID); n == nil || n.Incarnation != 2 {
 			t.Errorf("vote for incarnation %d: the voter was sent %+v, want the record with incarnation 2", incarnation, n)
@@ -336,7 +336,7 @@ func TestSWIMVerdictNeedsNeighbourConfirmation(t *testing.T) {
 			}
 			r.wait(tt.wait)
 			if got := verdict(r.subject.State, r.subject.Cause); got != tt.want {
-				t.Errorf("verdict = %q, want %q", got, tt.want)
+				t.Errorf("member state after the SWIM report = %q, want %q", got, tt.want)
 			}
 		})
 	}
@@ -359,23 +359,23 @@ func TestPeerOpposesFailureVoteWhileItReceivesHeartbeats(t *testing.T) {
 	}
 	const all = 3 // the other partners, and the member itself
 	if got := answers(Silent); got != all {
-		t.Errorf("the objection was sent to %d members, want %d", got, all)
+		t.Errorf("the vote opposing the failure was sent to %d members, want %d", got, all)
 	}
 	if got := answers(Silent); got != 1 {
-		t.Errorf("an immediate second objection was sent to %d members, want 1", got)
+		t.Errorf("an immediate second opposing vote was sent to %d members, want 1", got)
 	}
 	r.now += crashObjectionWait
 	if got := answers(Silent); got != all {
-		t.Errorf("a later objection was sent to %d members, want %d", got, all)
+		t.Errorf("a later opposing vote was sent to %d members, want %d", got, all)
 	}
 	r.now += crashObjectionWait
 	r.step(Stall{Gap: time.Second})
 	if got := answers(Silent); got != 1 {
-		t.Errorf("after a process pause, the objection was sent to %d members, want 1", got)
+		t.Errorf("after a process pause, the opposing vote was sent to %d members, want 1", got)
 	}
 	r.now += silentAfter + time.Second + 1
 	if got := answers(Silent); got != 0 {
-		t.Errorf("a peer that no longer hears the member sent %d objections, want 0", got)
+		t.Errorf("a peer that no longer hears the member sent %d opposing votes, want 0", got)
 	}
 }
 
@@ -478,11 +478,11 @@ func TestFailedMemberIsUnscheduledAndCanRefute(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rrrr..")
 	if r.subject.State != Failed {
-		t.Fatalf("state %v, want failed", r.subject.State)
+		t.Fatalf("member state after four votes reporting refused connections = %v, want failed", r.subject.State)
 	}
 	r.wait(100 * time.Millisecond)
 	if len(r.table.scheduled) != 0 {
-		t.Errorf("%d rows are still scheduled after the verdict, want none", len(r.table.scheduled))
+		t.Errorf("%d members are still scheduled for checks after the member was declared failed, want none", len(r.table.scheduled))
 	}
 	rec := r.table.export(r.subject)
 	rec.Incarnation = 2
@@ -490,7 +490,7 @@ func TestFailedMemberIsUnscheduledAndCanRefute(t *testing.T) {
 	rec.Cause = NoCause
 	r.step(Gossip{From: rec.ID, Records: []Record{rec}})
 	if got := verdict(r.subject.State, r.subject.Cause); got != "alive" {
-		t.Errorf("verdict after the refutation = %q, want alive", got)
+		t.Errorf("member state after it refuted the failure = %q, want alive", got)
 	}
 	if n := r.voting.countVotes(r.subject); n.accusing != 0 {
 		t.Errorf("%d failure votes remain after the refutation, want 0", n.accusing)
@@ -511,7 +511,7 @@ func TestRetractedVoteRestartsWaitForOpposingVotes(t *testing.T) {
 		}
 		r.wait(50 * time.Millisecond)
 		if r.subject.State == Alive {
-			t.Errorf("votes %s: the member is still alive after %v, want a verdict", votes, wait)
+			t.Errorf("votes %s: the member is still alive after %v, want it suspect or failed", votes, wait)
 		}
 	}
 }
@@ -538,7 +538,7 @@ func TestDepartedPeerNeitherVotesNorDecides(t *testing.T) {
 	r.step(Leave{})
 	r.votes("rrrr..")
 	if got := r.sentVotes(); r.subject.State != Alive || len(got) > 0 {
-		t.Errorf("the member is %v, and this peer votes %+v; want alive and no vote", r.subject.State, got)
+		t.Errorf("after this peer left: the other member's state = %v, want alive; sent votes = %+v, want none", r.subject.State, got)
 	}
 }
 
@@ -579,7 +579,7 @@ func TestSWIMVerdictDoesNotRestartRefuteWait(t *testing.T) {
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.wait(verdictConfirmWait)
 	if got, want := formatRec(&r.subject.Record), "1 failed unreachable"; got != want {
-		t.Errorf("record after verdictConfirmWait = %q, want %q", got, want)
+		t.Errorf("member record after the wait for confirmation = %q, want %q", got, want)
 	}
 }
 
@@ -619,7 +619,7 @@ func TestSoleVoterRepeatsVoteRequestUntilItGetsAReply(t *testing.T) {
 	}
 	r.vote(1, Hears)
 	if asksInNextTick() {
-		t.Error("a vote request was sent after an objection, want none")
+		t.Error("a vote request was sent after an opposing vote, want none")
 	}
 }
 
@@ -675,14 +675,14 @@ func TestWatchingMemberAgainRestartsWaitForOpposingVotes(t *testing.T) {
 	r.step(Table{From: recOf(1).ID, Records: newcomers})
 	r.wait(voteTTL)
 	if r.subject.watch != nil {
-		t.Fatal("setup: the member is still a neighbour, want it displaced by the newcomers")
+		t.Fatal("setup: the member is still a neighbour, want it displaced by the new members")
 	}
 	for _, rec := range newcomers {
 		r.receiveOwnNews("1 left", rec.ID)
 	}
 	r.vote(1, Refuses)
 	if r.subject.State != Alive {
-		t.Errorf("state right after one refusal = %v, want alive", r.subject.State)
+		t.Errorf("member state right after one vote reporting a refused connection = %v, want alive", r.subject.State)
 	}
 }
 
@@ -715,12 +715,12 @@ func TestNonVotingWatcherDoesNotSuspectRespondingMember(t *testing.T) {
 	r.wait(2 * silentAfter)
 	r.subject = ringAt(r.table.ring, at, watchWidth+1)
 	if !r.watches.hears(r.subject) || slices.Contains(r.watches.voters(nil, r.subject), r.self) {
-		t.Fatal("setup: the subject must be an extra neighbour that this peer hears")
+		t.Fatal("setup: the member under test is not a responding extra neighbour of this peer")
 	}
 	r.receiveVote(Vote{From: ringAt(r.table.ring, at, watchWidth+2).ID, Incarnation: 1, Evidence: Silent})
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.wait(2 * verdictConfirmWait)
 	if got := formatRec(&r.subject.Record); got != "1 alive" {
-		t.Errorf("record of a member that is still heard = %q, want 1 alive", got)
+		t.Errorf("record of a member that is still heard = %q, want \"1 alive\" (incarnation and state)", got)
 	}
 }

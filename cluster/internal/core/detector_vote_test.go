@@ -50,7 +50,7 @@ func TestVoteFromLiveNonNeighbourCounts(t *testing.T) {
 		r.receiveVote(Vote{From: far, Incarnation: tt.incarnation, Evidence: Silent})
 		n := r.voting.countVotes(r.subject)
 		if got := fmt.Sprint(n.voters, n.accusing); got != tt.want {
-			t.Errorf("voter %s, vote for incarnation %d: voters and accusers = %s, want %s", tt.voter, tt.incarnation, got, tt.want)
+			t.Errorf("voter with the record %s, vote for incarnation %d: counts of voters and failure votes = %s, want %s", tt.voter, tt.incarnation, got, tt.want)
 		}
 	}
 }

@@ -82,7 +82,7 @@ func TestExtraMemberIsUnwatchedOnceNeighbourAcceptsConnections(t *testing.T) {
 	r.setNeighbours(1, "r")
 	r.step(StreamUp{Peer: r.ringMemberAt(1).ID, Outbound: true})
 	if got := r.watching(1, 4); got != "ddd." {
-		t.Errorf("watching() = %s, want ddd. (three neighbours and no extra one)", got)
+		t.Errorf("watched ring positions = %s, want \"ddd.\" (three dialled neighbours and no extra one)", got)
 	}
 }
 
@@ -92,7 +92,7 @@ func TestNormalHeartbeatGapAddsNoWatches(t *testing.T) {
 	r.now += BeatEvery
 	r.receiveOwnNews("1 left", r.ringMemberAt(15).ID)
 	if got := r.watching(1, 4); got != "ddd." || len(r.dials) > 0 {
-		t.Errorf("watching() = %s, dials = %v, want ddd. (three neighbours) and no dials", got, r.dials)
+		t.Errorf("watched ring positions = %s, want \"ddd.\" (three neighbours); new dials = %v, want none", got, r.dials)
 	}
 }
 

@@ -50,7 +50,7 @@ func TestMemberIsNotifiedOfDuplicateID(t *testing.T) {
 			}
 		}
 		if got := names["twin"] && names[r.subject.Name]; got != want {
-			t.Errorf("gossip from %d: the member was sent the names %v, want both names = %v", from, names, want)
+			t.Errorf("gossip from %d: the member was sent the names %v, want both conflicting names sent = %v", from, names, want)
 		}
 	}
 }
@@ -85,7 +85,7 @@ func TestAddressChangeReplacesInstanceAfterARefutation(t *testing.T) {
 	r.step(Gossip{Records: []Record{ahead}})
 	r.step(Move{ID: recOf(8).ID, Addr: recOf(8).Addr})
 	if old.Prev != ahead.ID || old.State != Replaced {
-		t.Errorf("the old instance is %v with predecessor %d, want replaced and %d", old.State, old.Prev, ahead.ID)
+		t.Errorf("after Move, the old instance has state %v and predecessor %d, want state replaced and predecessor %d", old.State, old.Prev, ahead.ID)
 	}
 }
 

@@ -74,7 +74,7 @@ func checkPartition(t *testing.T, cut, heal cost, falseSuspicions int) {
 		t.Errorf("%d dials per member during the partition, want at most 25", cut.dials)
 	}
 	if cut.took > 6*time.Second || heal.took > 4*time.Second || falseSuspicions > 0 {
-		t.Errorf("partition detected after %v and healed after %v with %d false suspicions, want at most 6 s, 4 s and 0", cut.took, heal.took, falseSuspicions)
+		t.Errorf("partition detected after %v (want at most 6 s), healed after %v (want at most 4 s), with %d false suspicions (want 0)", cut.took, heal.took, falseSuspicions)
 	}
 }
 
@@ -97,6 +97,6 @@ func TestClusterWideDialsToFailedHostAreLimited(t *testing.T) {
 	clear(s.w.dials)
 	s.do("run 100s")
 	if n := s.w.dials[s.w.host("n7").addr]; n < 100 || n > 200 {
-		t.Errorf("%d dials in 100 s, want 100 to 200", n)
+		t.Errorf("the cluster dialled the failed host %d times in 100 s, want 100 to 200", n)
 	}
 }

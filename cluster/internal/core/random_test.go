@@ -32,7 +32,7 @@ func TestRandomFaults(t *testing.T) {
 		}
 		failed++
 		lines, broken = shrink(seed, lines, broken)
-		t.Errorf("seed %d: %s\n%s", seed, broken, strings.Join(lines, "\n"))
+		t.Errorf("random faults with seed %d broke an invariant: %s\n%s", seed, broken, strings.Join(lines, "\n"))
 		if firstSeed() != 0 { // the default seeds run every time, so there is no need to save them
 			saveFailingRun(t, seed, broken, lines)
 		}

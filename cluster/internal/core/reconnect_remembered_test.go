@@ -54,7 +54,7 @@ func TestSavedPeerWithOwnNameIsDialledButNotReportedMissing(t *testing.T) {
 	got := r.contacted(time.Second)
 	unseen := r.Stats().Unseen
 	if got[5] == 0 || len(unseen) > 0 {
-		t.Errorf("contacts = %v, Unseen = %v, want member 5 dialled and none unseen", got, unseen)
+		t.Errorf("members contacted = %v, Unseen = %v, want member 5 dialled and none unseen", got, unseen)
 	}
 }
 
@@ -66,7 +66,7 @@ func TestStartWithoutSeedsDialsSavedPeers(t *testing.T) {
 		r.step(Remembered{[]RememberedMember{parseRemembered(t, fmt.Sprintf("%d m%d %d left", i, i, i), time.Hour)}})
 	}
 	if got := r.contacted(TickEvery); len(got) != 10 || total(got) != 10 {
-		t.Errorf("contacts = %v, want one dial to each of the ten members", got)
+		t.Errorf("members contacted = %v, want one dial to each of the ten members", got)
 	}
 }
 
@@ -75,7 +75,7 @@ func TestDialsToSavedPeerBackOff(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 a 9 alive", 0)}})
 	if n := r.contacted(time.Minute)[5]; n < 24 || n > 40 {
-		t.Errorf("%d dials in a minute, want about one every %v", n, maxReconnectWait)
+		t.Errorf("the saved peer was dialled %d times in a minute, want about once every %v", n, maxReconnectWait)
 	}
 }
 

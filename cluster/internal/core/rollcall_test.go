@@ -95,7 +95,7 @@ func TestPeerStaysAliveDespiteStaleVotesFromHealedPartition(t *testing.T) {
 			}
 			r.wait(TickEvery)
 			if n := len(r.watches.partners); n != tt.partners {
-				t.Fatalf("%d neighbours, want %d", n, tt.partners)
+				t.Fatalf("setup: the peer watches %d neighbours, want %d", n, tt.partners)
 			}
 			r.now += refutePromptEvery // no ticks, which would also prompt the suspects
 			r.sends = nil
@@ -108,7 +108,7 @@ func TestPeerStaysAliveDespiteStaleVotesFromHealedPartition(t *testing.T) {
 			}
 			r.wait(2 * muteAfter)
 			if r.self.State != Alive {
-				t.Errorf("this peer is %s, want alive", formatRec(&r.self.Record))
+				t.Errorf("own record after the stale failure votes = %s, want alive", formatRec(&r.self.Record))
 			}
 		})
 	}

@@ -171,7 +171,7 @@ func TestRepeatOutageTriggersFlapDampingUnlessNetworkFailed(t *testing.T) {
 		r := newStartedFixture(t, tt.members)
 		r.playOutage(tt.script)
 		if got := r.Stats().DampingRemaining; got != tt.want || (r.self.State == Alive) != (got == free) {
-			t.Errorf("%s: state = %v, DampingRemaining = %v, want %v, and alive only if that is 0", tt.why, r.self.State, got, tt.want)
+			t.Errorf("%s: own state = %v with %v of flap damping left, want %v left, and the state alive only if none is left", tt.why, r.self.State, got, tt.want)
 		}
 	}
 }
@@ -295,6 +295,6 @@ func TestPeerWithPacketLossStaysSuspectAfterGainingNeighbours(t *testing.T) {
 		t.Fatalf("the peer watches %d neighbours, want one extra for each silent neighbour", n)
 	}
 	if got := formatRec(&r.self.Record); got != "1 suspect lossy" {
-		t.Errorf("this member is %q, want it still out of rotation as lossy", got)
+		t.Errorf("own record = %q, want the peer still out of rotation for packet loss", got)
 	}
 }

@@ -72,7 +72,7 @@ func TestPeerRefutesOrAcceptsClaimsAboutItself(t *testing.T) {
 			if tt.want != "1 alive" && len(tt.told) == 1 {
 				for i := 1; i < 7; i++ {
 					if n := newsTo(r.sends, recOf(i).ID, r.self.ID); n == nil || formatRec(n) != tt.want {
-						t.Errorf("member %d was sent %+v, want %q", i, n, tt.want)
+						t.Errorf("member %d was sent %+v as this peer's record, want %q", i, n, tt.want)
 					}
 				}
 			}
@@ -125,7 +125,7 @@ func TestPeerConfirmsThatItIsOutOfRotation(t *testing.T) {
 	r.receiveClaim("1 suspect unreachable")
 	n := newsTo(r.sends, recOf(1).ID, r.self.ID)
 	if n == nil || formatRec(n) != "1 suspect unreachable" {
-		t.Fatalf("reply = %+v, want 1 suspect unreachable", n)
+		t.Fatalf("reply = %+v, want \"1 suspect unreachable\" (incarnation and state)", n)
 	}
 
 	o := newFixture(t, 7) // a member that missed the verdict
@@ -134,11 +134,11 @@ func TestPeerConfirmsThatItIsOutOfRotation(t *testing.T) {
 	out.Cause = Unreachable
 	o.step(Table{From: recOf(1).ID, Records: []Record{out}})
 	if o.subject.State != Alive || newsTo(o.sends, o.subject.ID, o.subject.ID) == nil {
-		t.Fatalf("record after a second-hand verdict = %s, want the member alive and asked to confirm", formatRec(&o.subject.Record))
+		t.Fatalf("record after a second-hand failure report = %s, want the member alive and asked to confirm", formatRec(&o.subject.Record))
 	}
 	o.step(Gossip{From: o.subject.ID, Records: []Record{out}})
 	if got := formatRec(&o.subject.Record); got != "1 suspect unreachable" {
-		t.Errorf("record after the member's confirmation = %q, want 1 suspect unreachable", got)
+		t.Errorf("record after the member's confirmation = %q, want \"1 suspect unreachable\" (incarnation and state)", got)
 	}
 }
 
@@ -169,7 +169,7 @@ func TestFlapDampingDoublesWithEachRepeatOutage(t *testing.T) {
 	r.wait(relapseWindow)
 	r.receiveClaim(formatRec(&Record{Incarnation: r.self.Incarnation, State: Suspect, Cause: Overdue}))
 	if r.self.State != Alive {
-		t.Error("the peer was damped after relapseWindow in rotation, want an immediate return")
+		t.Error("flap damping delayed the peer's return after a whole relapseWindow without outages, want an immediate return")
 	}
 }
 
@@ -185,11 +185,11 @@ func TestVerdictsInQuickSuccessionCountAsOneOutage(t *testing.T) {
 		rec.Age = 0
 		r.step(Gossip{From: recOf(1).ID, Records: []Record{rec}})
 		if r.self.State == Alive {
-			t.Errorf("second verdict after %v: the peer returned immediately, want it to wait", gap)
+			t.Errorf("second failure report after %v: the peer returned to rotation immediately, want it to wait", gap)
 		}
 		r.wait(silentAfter)
 		if (r.self.State != Alive) != relapse || r.selfState.dampingLevel != 1 {
-			t.Errorf("second verdict after %v: state = %v, dampingLevel = %d, want level 1 and out of rotation = %v", gap, r.self.State, r.selfState.dampingLevel, relapse)
+			t.Errorf("second failure report after %v: state = %v, dampingLevel = %d, want level 1 and out of rotation = %v", gap, r.self.State, r.selfState.dampingLevel, relapse)
 		}
 	}
 }
@@ -270,7 +270,7 @@ func TestProcessPauseDoesNotCountAsIsolationTime(t *testing.T) {
 	r.step(Stall{Gap: time.Hour})
 	r.tickNow()
 	if i, _ := r.Shown(r.subject.ID); i.ShownState != Suspect {
-		t.Errorf("a member is shown as %s after five seconds, want suspect", i.ShownState)
+		t.Errorf("a silent member is shown as %s after five seconds of isolation and a process pause, want suspect", i.ShownState)
 	}
 	r.wait(suspectTimeout)
 	if i, _ := r.Shown(r.subject.ID); i.ShownState != Failed {
@@ -283,7 +283,7 @@ func TestLeavingPeerAnnouncesAndStopsSending(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(Leave{})
 	if got := formatRec(&r.self.Record); got != "2 left" {
-		t.Errorf("own record after Leave = %q, want 2 left", got)
+		t.Errorf("own record after Leave = %q, want \"2 left\" (incarnation and state)", got)
 	}
 	for i := 1; i < 7; i++ {
 		if newsTo(r.sends, recOf(i).ID, r.self.ID) == nil {
@@ -329,11 +329,11 @@ func TestFlapDampingEndsEvenIfSuspectNeighbourStaysSilent(t *testing.T) {
 	r.receiveClaim("1 suspect overdue")
 	r.receiveClaim(formatRec(&Record{Incarnation: r.self.Incarnation, State: Suspect, Cause: Overdue}))
 	if r.self.State != Suspect {
-		t.Fatal("setup: the peer is not damped after its second outage")
+		t.Fatal("setup: flap damping is not active after the peer's second outage")
 	}
 	r.wait(minDamping + time.Second)
 	if r.self.State != Alive {
-		t.Errorf("own state after minDamping = %v, want alive", r.self.State)
+		t.Errorf("own state after the minimum flap damping period = %v, want alive", r.self.State)
 	}
 }
 

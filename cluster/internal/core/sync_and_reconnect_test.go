@@ -50,11 +50,11 @@ func failedRecs(n int) (recs []Record) {
 func TestTableExchangeAfterAddressChangeIsRetriedUntilSuccess(t *testing.T) {
 	r := newFixture(t, 7)
 	if got := r.contacted(time.Second); len(got) > 0 {
-		t.Errorf("contacts before the move = %v, want none", got)
+		t.Errorf("members contacted before the address change = %v, want none", got)
 	}
 	r.step(Move{ID: r.self.ID + 1<<40, Addr: recOf(99).Addr})
 	if got := r.contacted(time.Second + 2*TickEvery); len(got) != 3 || total(got) != 3 {
-		t.Errorf("contacts after the move = %v, want three neighbours once each", got)
+		t.Errorf("members contacted after the address change = %v, want three neighbours once each", got)
 	}
 	r.step(Table{From: r.subject.ID})
 	if got := r.contacted(5 * time.Second); len(got) > 0 {
@@ -69,7 +69,7 @@ func TestExchangeAtNewAddressBacksOff(t *testing.T) {
 	silent := r.watches.partners[0].ID
 	r.quiet[silent] = true
 	if got := r.contacted(10 * time.Second); total(got) < 6 || total(got) > 10 || got[silent] > 0 {
-		t.Errorf("contacts in 10 s = %v, want about 8 and none with the silent member %d", got, silent)
+		t.Errorf("members contacted in 10 s = %v, want about 8 and none with the silent member %d", got, silent)
 	}
 }
 
@@ -159,7 +159,7 @@ func TestReconnectDialsAreRateLimited(t *testing.T) {
 	n := total(got)
 	most := reconnectBurst + int(180*time.Second/reconnectEvery) + 1
 	if n > most || n < most-2 {
-		t.Errorf("%d dials in 180 s, want about %d", n, most)
+		t.Errorf("the peer made %d reconnect dials in 180 s, want about %d", n, most)
 	}
 	if len(got) != 150 {
 		t.Errorf("%d of 150 lost members were dialled, want all", len(got))
@@ -211,7 +211,7 @@ func TestOwnAddressIsNotDialled(t *testing.T) {
 	r.step(Gossip{Records: []Record{rec}})
 	r.hearOnly()
 	if got := r.contacted(5 * time.Second); !r.Stats().CutOff || got[5] > 0 || got[r.self.ID] > 0 {
-		t.Errorf("contacts = %v, CutOff = %v, want none at this peer's address and true", got, r.Stats().CutOff)
+		t.Errorf("contacted members = %v, want none at this peer's own address; CutOff = %v, want true", got, r.Stats().CutOff)
 	}
 }
 
@@ -222,7 +222,7 @@ func TestForgottenMembersAreDialledRarely(t *testing.T) {
 	r.step(Gossip{Records: []Record{parseMember(t, "5 a 1 forgotten")}})
 	r.contacted(2 * forgottenReconnectWait)
 	if n := r.contacted(5 * forgottenReconnectWait)[5]; n < 4 || n > 7 {
-		t.Errorf("%d dials in %v, want about 5", n, 5*forgottenReconnectWait)
+		t.Errorf("the forgotten member was dialled %d times in %v, want about 5", n, 5*forgottenReconnectWait)
 	}
 	r.step(Table{From: 5})
 	if n := r.contacted(time.Second)[5]; n < 2 {
@@ -273,7 +273,7 @@ func TestTablesAreExchangedWhenHashesDiffer(t *testing.T) {
 		t.Errorf("got %d table exchanges, want 1", n)
 	}
 	if n := exchanges(1, 10*time.Minute); n < 90 || n > 150 {
-		t.Errorf("%d exchanges in ten minutes, want about one every %v", n, maxSyncInterval)
+		t.Errorf("got %d table exchanges in ten minutes, want about one every %v", n, maxSyncInterval)
 	}
 	exchanges(r.Hash(), TickEvery)
 	if n := exchanges(1, 2*minSyncInterval); n == 0 {
@@ -486,17 +486,17 @@ func TestStatsListSavedMembersThatHaveNotReappeared(t *testing.T) {
 	r.step(Gossip{Records: []Record{parseMember(t, "8 b 2 alive")}})
 	r.wait(TickEvery)
 	if got := r.Stats().Unseen; len(got) != 1 || got[0].Name != "a" {
-		t.Errorf("Stats().Unseen = %v, want only member a", got)
+		t.Errorf("Stats().Unseen = %v, want only member \"a\"", got)
 	}
 	if known, gone := r.Departed("a"); !known || !gone {
-		t.Error("Departed(a) does not report a saved member as known and departed, want both")
+		t.Error("Departed(\"a\") does not report the saved member as both known and departed")
 	}
 	if known, _ := r.Departed("c"); known {
 		t.Error("Departed(c) reports an unknown name as known")
 	}
 	out := r.step(Forget{Name: "a"})
 	if got := r.Stats().Unseen; len(got) != 0 || len(out.Forgotten) != 1 {
-		t.Errorf("after Forget: Unseen = %v, Forgotten = %v, want none and one", got, out.Forgotten)
+		t.Errorf("after Forget: Unseen = %v, want no members; Forgotten = %v, want one member", got, out.Forgotten)
 	}
 }
 
@@ -506,10 +506,10 @@ func TestSavedMemberIsForgottenByName(t *testing.T) {
 	r.step(Remembered{[]RememberedMember{{ID: 5, Name: "a", Addr: recOf(9).Addr}, {ID: 7, Name: "b", Addr: recOf(8).Addr}}})
 	r.step(Gossip{Records: []Record{parseMember(t, "4 a 2 forgotten")}})
 	if got := r.Stats().Unseen; len(got) != 1 || got[0].Name != "b" {
-		t.Errorf("Stats().Unseen = %v, want only member b", got)
+		t.Errorf("Stats().Unseen = %v, want only member \"b\"", got)
 	}
 	if out := r.step(Tick{}); len(out.Forgotten) != 1 || out.Forgotten[0].Name != "a" {
-		t.Errorf("Forgotten = %v, want only member a", out.Forgotten)
+		t.Errorf("Forgotten = %v, want only member \"a\"", out.Forgotten)
 	}
 }
 

@@ -15,7 +15,7 @@ func parseMember(t testing.TB, s string) (rec Record) {
 	f := strings.Fields(s)
 	var host, prev int
 	if _, err := fmt.Sscan(strings.Join(f[:3], " "), &rec.ID, &rec.Name, &host); err != nil {
-		t.Fatalf("parse member %q: %v", s, err)
+		t.Fatalf("parsing the member %q failed: %v", s, err)
 	}
 	if len(f) == 6 {
 		fmt.Sscan(f[5], &prev)
@@ -166,7 +166,7 @@ func TestReplacementByUnknownInstanceIsRefuted(t *testing.T) {
 		}
 	}
 	if c.self.State != Alive || c.self.Incarnation != 3 || c.self.Prev != 6 {
-		t.Errorf("state = %v, incarnation = %d, predecessor = %d, want alive, 3 and 6", c.self.State, c.self.Incarnation, c.self.Prev)
+		t.Errorf("after refuting its replacement, the peer has state %v, incarnation %d and predecessor ID %d, want alive, incarnation 3 and predecessor ID 6", c.self.State, c.self.Incarnation, c.self.Prev)
 	}
 }
 
@@ -241,7 +241,7 @@ func TestForgetRemovesOnlyDepartedInstances(t *testing.T) {
 	r.step(Gossip{Records: recs})
 	for name, want := range map[string][2]bool{"a": {true, true}, "A": {false, true}, "b": {true, true}, "c": {true, false}, "d": {true, false}, "e": {false, true}} {
 		if known, gone := r.Departed(name); known != want[0] || gone != want[1] {
-			t.Errorf("Departed(%s) = %v, %v, want %v", name, known, gone, want)
+			t.Errorf("Departed(%s) = known %v, gone %v, want [known gone] = %v", name, known, gone, want)
 		}
 	}
 	r.sends = nil
@@ -298,7 +298,7 @@ func TestForgetCoversSavedAndHiddenInstances(t *testing.T) {
 			t.Errorf("%s: state after Forget = %v, want %v", tt.why, rec.State, tt.want)
 		}
 		if got := r.Stats().Unseen; len(got) != 1 || got[0].Name != "z" {
-			t.Errorf("%s: Stats().Unseen = %v, want only member z", tt.why, got)
+			t.Errorf("%s: Stats().Unseen = %v, want only member \"z\"", tt.why, got)
 		}
 		checkIndexes(t, r.Core)
 	}
@@ -311,7 +311,7 @@ func TestPeerDoesNotForgetItself(t *testing.T) {
 	_, gone := r.Departed(r.self.Name)
 	r.step(Forget{Name: r.self.Name})
 	if gone || r.self.State != Left {
-		t.Errorf("own name departed = %v, own state after Forget = %v, want false and left", gone, r.self.State)
+		t.Errorf("own name reported as departed = %v, want false; own state after Forget = %v, want \"left\"", gone, r.self.State)
 	}
 }
 
@@ -328,7 +328,7 @@ func TestNamesDifferingOnlyInCaseWarnOnce(t *testing.T) {
 			got += warningsIn(r.step(Gossip{Records: []Record{parseMember(t, s)}}))
 		}
 		if got != want {
-			t.Errorf("%s: %d warnings, want %d", members, got, want)
+			t.Errorf("gossip about the members %s logged %d warnings, want %d", members, got, want)
 		}
 	}
 }

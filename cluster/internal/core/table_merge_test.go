@@ -134,7 +134,7 @@ func TestMerge(t *testing.T) {
 			}
 			r.wait(verdictConfirmWait)
 			if got := formatRec(&r.subject.Record); got != tt.later {
-				t.Errorf("record after verdictConfirmWait = %q, want %q", got, tt.later)
+				t.Errorf("member record after the wait for confirmation = %q, want %q", got, tt.later)
 			}
 		})
 	}
@@ -220,13 +220,13 @@ func TestNewcomerAnnouncesItselfAfterFirstTable(t *testing.T) {
 			recs[i].Age = time.Minute
 		}
 		if out := r.step(Table{From: recOf(1).ID, Records: recs}); len(out.Logs) != lines {
-			t.Errorf("cluster of %d: %d log lines, want %d", members, len(out.Logs), lines)
+			t.Errorf("cluster of %d: merging the first table logged %d lines, want %d", members, len(out.Logs), lines)
 		}
 		if len(r.sends) != 3 {
 			t.Errorf("cluster of %d: sent %d messages, want 3 (own record, metadata and one batch)", members, len(r.sends))
 		}
 		if got := r.sends[0].To; len(got) != members-1 {
-			t.Errorf("cluster of %d: the newcomer announced itself to %v, want each other member once", members, got)
+			t.Errorf("cluster of %d: the new member announced itself to %v, want each other member once", members, got)
 		}
 		if out := r.step(Table{From: recOf(1).ID, Records: tableOf(members)}); len(out.Logs) > 0 {
 			t.Errorf("cluster of %d: the second table logged %v, want nothing", members, out.Logs)
@@ -311,7 +311,7 @@ func TestTablesAreEqualAfterAnExchange(t *testing.T) {
 			gx := formatRec(&x.subject.Record)
 			gy := formatRec(&y.subject.Record)
 			if gx != gy || x.Hash() != y.Hash() {
-				t.Errorf("records %q and %q became %q and %q, want equal records and hashes", a, b, gx, gy)
+				t.Errorf("after a table exchange, the two peers' records %q and %q became %q and %q, want equal records and table hashes", a, b, gx, gy)
 			}
 		}
 	}
@@ -471,7 +471,7 @@ func TestFailedMembersAreEventuallyForgotten(t *testing.T) {
 			got = row.State
 		}
 		if _, shown := r.Shown(rec.ID); got != want || shown {
-			t.Errorf("at the deadline: state = %v, shown = %v, want %v and false", got, shown, want)
+			t.Errorf("at the retention deadline: member state = %v, visible = %v, want state %v and not visible", got, shown, want)
 		}
 	}
 }
@@ -489,7 +489,7 @@ func TestTableIsBounded(t *testing.T) {
 	}
 	r.step(Table{From: recOf(1).ID, Records: recs})
 	if r.table.numGone != maxGone {
-		t.Fatalf("numGone = %d, want %d", r.table.numGone, maxGone)
+		t.Fatalf("the table holds %d departed members, want %d", r.table.numGone, maxGone)
 	}
 	other := recOf(90)
 	other.State = Left
@@ -503,7 +503,7 @@ func TestTableIsBounded(t *testing.T) {
 	}
 	r.tickNow()
 	if r.table.numGone != maxGone || r.table.rows[recOf(1).ID] == nil || r.table.rows[recs[maxGone-1].ID] != nil {
-		t.Errorf("numGone = %d, want %d with the oldest evicted", r.table.numGone, maxGone)
+		t.Errorf("the table holds %d departed members, want %d with the oldest evicted", r.table.numGone, maxGone)
 	}
 }
 
@@ -524,7 +524,7 @@ func TestRingIsBounded(t *testing.T) {
 	a := r.table.rows[rec.ID].State
 	b := r.table.rows[recOf(1).ID].State
 	if a != Left || b != Suspect {
-		t.Errorf("states after updates to a full ring = %v and %v, want left and suspect", a, b)
+		t.Errorf("with a full ring, the two updated members have the states %v and %v, want \"left\" and \"suspect\"", a, b)
 	}
 }
 
@@ -582,7 +582,7 @@ func TestSuccessiveDigestsCoverAllMembers(t *testing.T) {
 	for range 5 {
 		d := c.AppendAckBeats(nil, now)
 		if len(d) > maxAckBeats {
-			t.Fatalf("%d heartbeats, want at most %d", len(d), maxAckBeats)
+			t.Fatalf("AppendAckBeats returned %d heartbeats, want at most %d", len(d), maxAckBeats)
 		}
 		for _, b := range d {
 			seen[b.Peer] = true

@@ -39,7 +39,7 @@ func TestNewestMetadataIsAppliedOrRequested(t *testing.T) {
 			t.Errorf("%s: BodyVersion = %d, want %d", tt.why, in.BodyVersion, tt.want)
 		}
 		if asks := r.requests(id); asks > 0 != tt.asks || asks > 5 {
-			t.Errorf("%s: %d metadata requests, want any = %v and at most 5", tt.why, asks, tt.asks)
+			t.Errorf("%s: the peer sent %d metadata requests, want requests sent = %v, and never more than 5", tt.why, asks, tt.asks)
 		}
 	}
 }
@@ -72,7 +72,7 @@ func TestMetadataRequestsBackOff(t *testing.T) {
 			r.step(MetadataVersion{Peer: id, Version: 2})
 		}
 		if n := r.requests(id); n < tt.least || n > tt.most {
-			t.Errorf("%d requests in the next %v, want %d to %d", n, tt.lasts, tt.least, tt.most)
+			t.Errorf("the peer sent %d metadata requests in the next %v, want %d to %d", n, tt.lasts, tt.least, tt.most)
 		}
 	}
 	r.step(LeaveAnnounced{Peer: id})
@@ -123,7 +123,7 @@ func TestMetadataRequestsPerTickAreLimited(t *testing.T) {
 			}
 		}
 		if got != want {
-			t.Errorf("tick %d: %d requests, want %d", tick, got, want)
+			t.Errorf("tick %d: the peer sent %d metadata requests, want %d", tick, got, want)
 		}
 	}
 }
@@ -153,7 +153,7 @@ func TestNewMetadataIsReportedAsUpdate(t *testing.T) {
 		}
 		announced.step(Gossip{Records: []Record{rec}})
 		if got != tt.want || r.Hash() != announced.Hash() {
-			t.Errorf("%s: %d updates, want %d; hash %x, want %x", tt.why, got, tt.want, r.Hash(), announced.Hash())
+			t.Errorf("%s: reported %d metadata updates, want %d; table hash = %x, want %x", tt.why, got, tt.want, r.Hash(), announced.Hash())
 		}
 	}
 }
@@ -186,7 +186,7 @@ func TestPeerOverridesForgedMetadata(t *testing.T) {
 			t.Errorf("%s: own metadata broadcast = %v, want %v", why, spread, tt.want > 1)
 		}
 		if _, record := tt.in.(Metadata); record && spread != (warningsIn(out) == 1) {
-			t.Errorf("%s: logs = %v, want one warning = %v", why, out.Logs, spread)
+			t.Errorf("%s: logs = %v, want exactly one warning logged = %v", why, out.Logs, spread)
 		}
 	}
 }
@@ -197,7 +197,7 @@ func TestSetMetadataUpdatesViewAndBroadcasts(t *testing.T) {
 	out := r.step(SetMetadata{Body: []byte("new"), Data: 7})
 	in, _ := r.Shown(r.self.ID)
 	if in.BodyVersion != 2 || string(in.Body) != "new" || in.Data != 7 {
-		t.Errorf("own BodyVersion, Body, Data = %d, %q, %v, want 2, new, 7", in.BodyVersion, in.Body, in.Data)
+		t.Errorf("own BodyVersion, Body, Data = %d, %q, %v, want 2, \"new\", 7", in.BodyVersion, in.Body, in.Data)
 	}
 	if len(out.Changes) != 1 || out.Changes[0].Kind != Updated || len(out.Sends) != 2 || len(out.Sends[0].To) != 2 {
 		t.Errorf("Changes = %v, Sends = %v, want one update and two messages, the first to both other members", out.Changes, out.Sends)

@@ -43,7 +43,7 @@ func TestChangesAreReported(t *testing.T) {
 			t.Errorf("%s: %d suspicions and %d flaps, want %d and %d", tt.news, s.Suspicions, s.Flaps, tt.suspicions, tt.flaps)
 		}
 		if in, _ := r.Shown(id); in.Since != since {
-			t.Errorf("%s: shown since %v, want %v", tt.news, in.Since, since)
+			t.Errorf("after the gossip %s: Shown().Since = %v, want %v", tt.news, in.Since, since)
 		}
 	}
 }
@@ -128,7 +128,7 @@ func TestLocalRefusalIsClearedWhenWatchEnds(t *testing.T) {
 	before := r.shownAs(r.subject.ID)
 	r.receiveOwnNews("2 alive", nearer)
 	if got := r.shownAs(r.subject.ID); before != "suspect unreachable" || got != "alive" {
-		t.Errorf("the member is shown as %q and then %q, want suspect unreachable and then alive", before, got)
+		t.Errorf("the member is shown as %q while watched and %q afterwards, want \"suspect unreachable\" and then \"alive\"", before, got)
 	}
 }
 
@@ -168,6 +168,6 @@ func TestDroppedRowsLeaveNoIndexEntries(t *testing.T) {
 	r.now += r.cfg.ForgetAfter
 	r.tickNow()
 	if len(r.table.rows) != 3 || len(r.table.byName) != 3 || len(r.table.byAddr) != 3 || len(r.table.successors) != 0 {
-		t.Errorf("%d rows, %d names, %d addresses, %d predecessors, want 3, 3, 3, 0", len(r.table.rows), len(r.table.byName), len(r.table.byAddr), len(r.table.successors))
+		t.Errorf("after members were dropped, the table indexes %d rows, %d names and %d addresses (want 3 each) and %d predecessors (want 0)", len(r.table.rows), len(r.table.byName), len(r.table.byAddr), len(r.table.successors))
 	}
 }

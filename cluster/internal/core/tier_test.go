@@ -50,7 +50,7 @@ func walkDepths(t *testing.T) map[int]uint8 {
 	if s := os.Getenv("PEER_WALK"); s != "" {
 		depth, err := strconv.ParseUint(s, 10, 7)
 		if err != nil {
-			t.Fatal("PEER_WALK:", err)
+			t.Fatal("parsing the PEER_WALK environment variable failed:", err)
 		}
 		return map[int]uint8{3: uint8(depth), 4: uint8(depth)}
 	}

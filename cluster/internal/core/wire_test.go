@@ -276,7 +276,7 @@ func TestEncodedAgeIsClamped(t *testing.T) {
 		rec.Age = age
 		_, recs, err := parseRecords(AppendRecord(make([]byte, 8), &rec), maxGossipRecords)
 		if err != nil || recs[0].Age != want {
-			t.Errorf("age %v is read as %v, %v, want %v", age, recs[0].Age, err, want)
+			t.Errorf("record age %v decodes as %v (error %v), want %v", age, recs[0].Age, err, want)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func mustOpen(t testing.TB, fsys FS, dir string) (*Dir, Contents, string) {
 	t.Helper()
 	d, err := Open(fsys, dir)
 	if err != nil {
-		t.Fatalf("open %s: %v", dir, err)
+		t.Fatalf("opening the data directory %s failed: %v", dir, err)
 	}
 	c, warning, fix := d.Load()
 	if warning != "" {
@@ -109,7 +109,7 @@ func TestEncodeWritesOneLinePerPeer(t *testing.T) {
 	}
 	const line = `      {"name":"a","instance":"0123456789abcde0","addr":"10.0.0.1:7946","state":"alive"},`
 	if !strings.Contains(string(data), "\n"+line+"\n") {
-		t.Errorf("no line for peer a in\n%s", data)
+		t.Errorf("the encoded file has no line for peer \"a\":\n%s", data)
 	}
 	// Whitespace does not affect decoding.
 	flat := bytes.ReplaceAll(bytes.ReplaceAll(data, []byte("\n"), nil), []byte("  "), nil)
@@ -200,12 +200,12 @@ func TestDirKeepsTheNewestBadFiles(t *testing.T) {
 	}
 	for name, want := range map[string]string{".bad": "bad 4", ".bad.1": "bad 3", ".bad.2": "bad 2"} {
 		if got, err := os.ReadFile(path + name); err != nil || string(got) != want {
-			t.Errorf("%s holds %q, %v, want %q", name, got, err, want)
+			t.Errorf("backup file %s contains %q (read error %v), want %q", name, got, err, want)
 		}
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) != 3 {
-		t.Errorf("%d files in the data dir, %v, want 3: %v", len(entries), err, entries)
+		t.Errorf("the data directory has %d files (ReadDir error %v), want 3 backups; files: %v", len(entries), err, entries)
 	}
 }
 
@@ -303,7 +303,7 @@ func TestFailedSaveKeepsOldContents(t *testing.T) {
 			}
 			err := s.Save(Contents{})
 			if want := fmt.Sprintf("write %s: %v", filepath.Join(dir, "members.json"), tt.fault.write); !errors.Is(err, tt.fault.write) || err.Error() != want {
-				t.Errorf("save: %v, want %s", err, want)
+				t.Errorf("Save() with a failing write = %v, want the error %s", err, want)
 			}
 			if fix := FixHint(err); !strings.Contains(fix, tt.fix) {
 				t.Errorf("FixHint() = %q, want it to contain %q", fix, tt.fix)
@@ -321,7 +321,7 @@ func TestSaveRetriesCreatingTheDirectory(t *testing.T) {
 		t.Errorf("Load warned %q, want no warning", warning)
 	}
 	if err := s.Save(sample()); !errors.Is(err, syscall.EROFS) {
-		t.Errorf("save: %v, want EROFS", err)
+		t.Errorf("Save() on a read-only file system = %v, want EROFS", err)
 	}
 	f.mkdir = nil // the disk becomes writable
 	if err := s.Save(sample()); err != nil {
@@ -349,7 +349,7 @@ func TestDirNeverOverwritesABadFileItCannotSetAside(t *testing.T) {
 				t.Errorf("warning = %q, want advice to move the file away", warning)
 			}
 			if err := s.Save(sample()); !errors.Is(err, syscall.EIO) {
-				t.Errorf("save: %v, want EIO", err)
+				t.Errorf("Save() while the damaged file cannot be moved aside = %v, want EIO", err)
 			}
 			if got, err := os.ReadFile(path); err != nil || string(got) != "precious" {
 				t.Fatalf("the bad file holds %q, %v, want it unchanged", got, err)

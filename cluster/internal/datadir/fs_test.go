@@ -44,7 +44,7 @@ func TestDiskFailedWriteLeavesNoTempFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(entries) != 1 {
-		t.Errorf("entries after the failed write = %v, want only f", entries)
+		t.Errorf("entries after the failed write = %v, want only \"f\" and no temporary file", entries)
 	}
 }
 

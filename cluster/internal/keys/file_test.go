@@ -49,7 +49,7 @@ func TestReadFile(t *testing.T) {
 		for _, mode := range []os.FileMode{0o600, 0o400} {
 			keys, err := ReadFile(keyFile(t, tt.content, mode))
 			if err != nil {
-				t.Errorf("%s: ReadFile: %v", tt.name, err)
+				t.Errorf("%s: ReadFile failed: %v", tt.name, err)
 				continue
 			}
 			var got []byte
@@ -57,7 +57,7 @@ func TestReadFile(t *testing.T) {
 				got = append(got, k[0])
 			}
 			if string(got) != tt.want {
-				t.Errorf("%s: keys %q, want %q", tt.name, got, tt.want)
+				t.Errorf("%s: first bytes of the keys from ReadFile = %q, want %q", tt.name, got, tt.want)
 			}
 		}
 	}

@@ -27,7 +27,7 @@ func TestSeal(t *testing.T) {
 		for _, message := range []string{"", "x", strings.Repeat("y", 5000)} {
 			sealed := k.Seal([]byte("head"), []byte(message), []byte("label"))
 			if len(sealed) != 4+Overhead+len(message) || bytes.Contains(sealed, []byte("yyyy")) {
-				t.Fatalf("Seal() = %d bytes for a message of %d, want 4+Overhead more and no plaintext", len(sealed), len(message))
+				t.Fatalf("Seal() returned %d bytes for a %d-byte message, want it longer by the 4-byte prefix plus Overhead, with no plaintext visible", len(sealed), len(message))
 			}
 			got, err := k.open([]byte("head"), sealed[4:], []byte("label"))
 			if string(got) != "head"+message || err != nil {

@@ -178,7 +178,7 @@ func (p *fakeCluster) want(t *testing.T, want string) {
 	t.Helper()
 	synctest.Wait()
 	if got := p.keys(); got != want {
-		t.Errorf("keys %q, want %q", got, want)
+		t.Errorf("keys by member = %q, want %q (* marks an expiring key)", got, want)
 	}
 }
 
@@ -213,7 +213,7 @@ func TestKeyCommandsApplyToAllMembers(t *testing.T) {
 		} {
 			r, err := step.do()
 			if err != nil || formatOutcomes(r) != "a b c" || len(r.Absent) != 0 {
-				t.Errorf("%s: error %v, outcomes %s, absent %q, want success on a, b and c", step.what, err, formatOutcomes(r), r.Absent)
+				t.Errorf("%s: error %v, outcomes %s, absent %q, want success on members \"a\", \"b\" and \"c\"", step.what, err, formatOutcomes(r), r.Absent)
 			}
 			p.want(t, step.want)
 			for _, m := range r.Members {
@@ -227,7 +227,7 @@ func TestKeyCommandsApplyToAllMembers(t *testing.T) {
 			"unknown to remove": errOnly(a.Remove(ctx, "0123456789abcdef")),
 		} {
 			if !errors.Is(err, ErrUnknownKey) {
-				t.Errorf("%s: %v, want ErrUnknownKey", what, err)
+				t.Errorf("%s: got error %v, want ErrUnknownKey", what, err)
 			}
 		}
 		if err := errOnly(a.Remove(ctx, key(t, 3).fingerprint)); !errors.Is(err, ErrPrimaryKey) {
@@ -273,11 +273,11 @@ func TestReportNamesSilentAndRefusingMembers(t *testing.T) {
 		p.start(t, "c", 9) // shares no key with the others
 		r, err := p.rings["a"].Rotate(t.Context(), key(t, 2).raw)
 		if err != nil || !strings.HasPrefix(formatOutcomes(r), "a b c!no answer") {
-			t.Errorf("Rotate: error %v, outcomes %s, want success on a and b, and no answer from c", err, formatOutcomes(r))
+			t.Errorf("Rotate: error %v, outcomes %s, want success on members \"a\" and \"b\", and no answer from \"c\"", err, formatOutcomes(r))
 		}
 		p.want(t, "a=2,1* b=2,1* c=9")
 		if p.sent < 2*5 { // the command was retried
-			t.Errorf("%d frames were sent, want at least 10 with the retries", p.sent)
+			t.Errorf("Rotate sent %d frames, want at least 10 including the retries", p.sent)
 		}
 		full := p.rings["b"]
 		full.set.Store(full.set.Load().withoutKey(key(t, 1).fingerprint))
@@ -286,13 +286,13 @@ func TestReportNamesSilentAndRefusingMembers(t *testing.T) {
 		}
 		r, err = p.rings["a"].Rotate(t.Context(), key(t, 3).raw)
 		if err == nil || !strings.Contains(err.Error(), "b did not accept the key") || !strings.Contains(formatOutcomes(r), "b!refused: it has") {
-			t.Errorf("Rotate: error %v, outcomes %s, want both to report that b refused", err, formatOutcomes(r))
+			t.Errorf("Rotate: error %v, outcomes %s, want both the error and the outcomes to say that member \"b\" rejected the key", err, formatOutcomes(r))
 		}
 		if p.rings["a"].PrimaryFingerprint() != key(t, 2).fingerprint {
 			t.Error("the primary key changed although one member refused the new key")
 		}
 		if got := p.rings["a"].set.Load().fingerprints(); slices.Contains(got, key(t, 3).fingerprint) {
-			t.Error("member a still has the key that b refused, want it rolled back")
+			t.Error("member \"a\" still has the key that member \"b\" rejected, want it rolled back")
 		}
 	})
 }
@@ -326,7 +326,7 @@ func TestRefusedRotateRollsBackDespiteInterrupt(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := p.rings["a"].Rotate(ctx, key(t, 2).raw); err == nil || len(p.rings["a"].Keys()) != 1 {
-			t.Errorf("Rotate() = %v with the keys %s, want an error and only the first key on member a", err, p.keys())
+			t.Errorf("Rotate() = %v with the keys %s, want an error and only the first key on member \"a\"", err, p.keys())
 		}
 	})
 }
@@ -353,7 +353,7 @@ func TestDeadMembersDoNotBlockCommands(t *testing.T) {
 		p.dead = dead
 		r, err := p.rings["a"].List(t.Context())
 		if got := formatOutcomes(r); err != nil || !strings.HasSuffix(got, "Z!not reached: no route a b") {
-			t.Errorf("List: error %v, outcomes %s, want the dead members unreached and success on a and b", err, got)
+			t.Errorf("List: error %v, outcomes %s, want the dead members unreached and success on members \"a\" and \"b\"", err, got)
 		}
 	})
 }
@@ -370,12 +370,12 @@ func TestCommandsWorkAfterRotationWithFastClock(t *testing.T) {
 		}
 		c := p.start(t, "c", 2)
 		if r, err := c.Rotate(t.Context(), key(t, 3).raw); err != nil || formatOutcomes(r) != "a b c" {
-			t.Errorf("Rotate: error %v, outcomes %s, want success on a, b and c", err, formatOutcomes(r))
+			t.Errorf("Rotate: error %v, outcomes %s, want success on members \"a\", \"b\" and \"c\"", err, formatOutcomes(r))
 		}
 		p.want(t, "a=3,2*,1* b=3,2*,1* c=3,2*")
 		d := p.start(t, "d", 3)
 		if r, err := d.Install(t.Context(), key(t, 3).raw); err != nil || !strings.Contains(formatOutcomes(r), "a!refused: the member has already applied a later key change; try again") {
-			t.Errorf("Install: error %v, outcomes %s, want member a to refuse and ask for a retry", err, formatOutcomes(r))
+			t.Errorf("Install: error %v, outcomes %s, want member \"a\" to refuse and ask for a retry", err, formatOutcomes(r))
 		}
 		if r, err := d.Use(t.Context(), key(t, 3).fingerprint); err != nil || formatOutcomes(r) != "a b c d" {
 			t.Errorf("Use: error %v, outcomes %s, want success on all four members", err, formatOutcomes(r))
@@ -389,7 +389,7 @@ func TestRepeatedRotationsEvictOldestKeys(t *testing.T) {
 		for fill := byte(2); fill < 30; fill++ {
 			time.Sleep(time.Minute)
 			if r, err := p.rings["a"].Rotate(t.Context(), key(t, fill).raw); err != nil || formatOutcomes(r) != "a b" {
-				t.Fatalf("rotation %d: error %v, outcomes %s, want success on a and b", fill-1, err, formatOutcomes(r))
+				t.Fatalf("rotation %d: error %v, outcomes %s, want success on members \"a\" and \"b\"", fill-1, err, formatOutcomes(r))
 			}
 		}
 		p.want(t, "a=29,28*,27*,26*,25*,24*,23*,22*,21*,20*,19*,18*,17*,16*,15*,14* b=29,28*,27*,26*,25*,24*,23*,22*,21*,20*,19*,18*,17*,16*,15*,14*")
@@ -402,7 +402,7 @@ func TestRemoveDeletesKeyHeldOnlyByAnotherMember(t *testing.T) {
 		p := newFakeCluster(t, "a", 1)
 		p.start(t, "b", 1, 2)
 		if r, err := p.rings["a"].Remove(t.Context(), key(t, 2).fingerprint); err != nil || formatOutcomes(r) != "a b" {
-			t.Errorf("Remove: error %v, outcomes %s, want success on a and b", err, formatOutcomes(r))
+			t.Errorf("Remove: error %v, outcomes %s, want success on members \"a\" and \"b\"", err, formatOutcomes(r))
 		}
 		p.want(t, "a=1 b=1")
 	})
@@ -420,7 +420,7 @@ func TestMemberThatMissedRotationGetsNewKey(t *testing.T) {
 				p.leave("c")
 				r, err := p.rings["a"].Rotate(t.Context(), key(t, 2).raw)
 				if err != nil || formatOutcomes(r) != "a b" || !slices.Equal(r.Absent, []string{"c"}) || time.Until(r.Until) != time.Hour {
-					t.Errorf("Rotate: error %v, outcomes %s, absent %q until %v, want success on a and b, and c absent with an hour's grace", err, formatOutcomes(r), r.Absent, r.Until)
+					t.Errorf("Rotate: error %v, outcomes %s, absent members %q, grace period until %v; want success on members \"a\" and \"b\", and \"c\" absent with a grace period of an hour", err, formatOutcomes(r), r.Absent, r.Until)
 				}
 				time.Sleep(10 * time.Minute)
 				c := p.start(t, "c", 1)
@@ -430,10 +430,10 @@ func TestMemberThatMissedRotationGetsNewKey(t *testing.T) {
 				}
 				p.want(t, "a=2,1* b=2,1* c=2,1*")
 				if p.sent != before+1 {
-					t.Errorf("the key was handed off %d times, want once", p.sent-before)
+					t.Errorf("the new key was sent %d times to the member that missed the rotation, want once", p.sent-before)
 				}
 				if left := time.Until(c.Keys()[1].Until); left != 50*time.Minute {
-					t.Errorf("the old key of member c expires in %v, want 50m as on the other members", left)
+					t.Errorf("the old key of member \"c\" expires in %v, want 50m as on the other members", left)
 				}
 				time.Sleep(handoffInterval)
 				// An unknown key, the current key and an unknown member trigger no handoff.
@@ -468,19 +468,19 @@ func TestEncryptionStartsOnceAllMembersHaveKey(t *testing.T) {
 		for _, n := range []string{"a", "b"} {
 			r, err := p.rings[n].Install(t.Context(), key(t, 1).raw)
 			if err != nil || formatOutcomes(r) != n || !slices.Contains(r.Absent, "c") {
-				t.Errorf("Install: error %v, outcomes %s, absent %q, want success only on %s, and c absent", err, formatOutcomes(r), r.Absent, n)
+				t.Errorf("Install: error %v, outcomes %s, absent %q, want success only on %s, and member \"c\" absent", err, formatOutcomes(r), r.Absent, n)
 			}
 			time.Sleep(time.Minute)
 		}
 		if a := p.rings["a"]; a.Status().Encrypted || !a.AcceptsUnencrypted() || a.SendKey(netip.AddrPort{}) != nil {
-			t.Error("member a started encrypting before all members had the key")
+			t.Error("member \"a\" started encrypting before all members had the key")
 		}
 		if got := p.rings["a"].Status().LaggingMembers; !slices.Equal(got, []string{"c"}) {
-			t.Errorf("LaggingMembers = %q, want only c", got)
+			t.Errorf("LaggingMembers = %q, want only \"c\"", got)
 		}
 		// The operator installs the wrong key by mistake, and then the right key.
 		if r, err := p.rings["c"].Install(t.Context(), key(t, 2).raw); err != nil || !slices.Equal(r.Absent, []string{"a", "b"}) {
-			t.Errorf("Install(wrong key): error %v, absent %q, want a and b absent", err, r.Absent)
+			t.Errorf("Install(wrong key): error %v, absent %q, want members \"a\" and \"b\" absent", err, r.Absent)
 		}
 		time.Sleep(time.Minute)
 		if r, err := p.rings["c"].Install(t.Context(), key(t, 1).raw); err != nil || len(r.Absent) != 0 {
@@ -504,7 +504,7 @@ func TestEncryptionStartsOnceAllMembersHaveKey(t *testing.T) {
 		}
 		t.Logf("encrypted %v after the last key", time.Since(start))
 		if p.rings["b"].AcceptsUnencrypted() || p.rings["b"].SendKey(netip.AddrPort{}) == nil {
-			t.Error("member b still accepts or sends plaintext after the switch")
+			t.Error("member \"b\" still accepts or sends plaintext after the switch")
 		}
 	})
 }
@@ -608,7 +608,7 @@ func TestCloseFinishesOnlyReceivedCommands(t *testing.T) {
 			t.Errorf("primary key = %d after a command that followed Close, want it still 2", got)
 		}
 		if m, _, err := b.Open(netip.AddrPort{}, nil, b.SendKey(netip.AddrPort{}).Seal(nil, []byte("x"), nil), nil); string(m) != "x" || err != nil {
-			t.Errorf("Open after Close = %q, %v, want the message x", m, err)
+			t.Errorf("Open after Close = %q, %v, want the message \"x\"", m, err)
 		}
 	})
 }

@@ -65,7 +65,7 @@ func rotateWithLoss(t *testing.T, seed int, loss float64) (unconfirmed, missed i
 		next := key(t, byte(i+2))
 		report, err := p.rings[sender.self.Name].Rotate(t.Context(), next.raw)
 		if err != nil {
-			t.Fatalf("seed %d: Rotate: %v", seed, err)
+			t.Fatalf("seed %d: Rotate failed: %v", seed, err)
 		}
 		for _, outcome := range report.Members {
 			hasKey := p.rings[outcome.Name].PrimaryFingerprint() == next.fingerprint
@@ -96,7 +96,7 @@ func TestRotateResendsUnderPacketLoss(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			unconfirmed, _ := rotateWithLoss(t, seed, 0.1)
 			if unconfirmed > 0 {
-				t.Errorf("seed %d: %d commands were not confirmed", seed, unconfirmed)
+				t.Errorf("seed %d: %d key commands were not confirmed under packet loss, want all confirmed", seed, unconfirmed)
 			}
 		})
 	}
@@ -112,6 +112,6 @@ func TestRotateLocksNobodyOutUnderHeavyPacketLoss(t *testing.T) {
 	}
 	t.Logf("%d members missed a rotation", handoffsNeeded)
 	if handoffsNeeded == 0 {
-		t.Error("no member missed a rotation, so the handoff was not tested")
+		t.Error("setup: no member missed a rotation, so catching up on the new key was not tested")
 	}
 }

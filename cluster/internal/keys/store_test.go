@@ -173,7 +173,7 @@ func TestRetriedCommandStillReportsFileError(t *testing.T) {
 		for _, change := range []func(context.Context, []byte) (Report, error){p.rings["b"].Install, p.rings["b"].Rotate} {
 			r, err := change(t.Context(), key(t, 2).raw)
 			if err != nil || !strings.Contains(r.Members[0].Note, "no space left") {
-				t.Errorf("outcome for member a = %+v, %v, want a note about the full disk", r.Members[0], err)
+				t.Errorf("outcome for member \"a\" = %+v, %v, want a note about the full disk", r.Members[0], err)
 			}
 		}
 	})

@@ -111,7 +111,7 @@ func TestEveryMemberlistLogMessageHasATranslationRule(t *testing.T) {
 	}
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}", "github.com/hashicorp/memberlist").Output()
 	if err != nil {
-		t.Fatalf("go list: %v", err)
+		t.Fatalf("running go list to find the memberlist source failed: %v", err)
 	}
 	dir := strings.TrimSpace(string(out))
 	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
@@ -262,13 +262,13 @@ func TestWarningsFromManySourcesAreBounded(t *testing.T) {
 			for i := range 10_000 { // forged sources, one packet each
 				fmt.Fprintf(w, "[ERR] memberlist: Decrypt packet failed: x from=10.%d.%d.%d:7946\n", i>>16, i>>8&255, i&255)
 				if len(w.sources.windows) > maxLogSources {
-					t.Fatalf("%d sources remembered, want at most %d", len(w.sources.windows), maxLogSources)
+					t.Fatalf("the log rate limiter tracks %d source addresses, want at most %d", len(w.sources.windows), maxLogSources)
 				}
 			}
 			return strings.Count(out.String(), "\n")
 		}
 		if n := flood(); n != maxLogSources+1 {
-			t.Errorf("%d lines in the first minute, want %d", n, maxLogSources+1)
+			t.Errorf("a flood from many addresses logged %d lines in the first minute, want %d", n, maxLogSources+1)
 		}
 		time.Sleep(10 * time.Second)
 		if n := flood(); n != 0 {
@@ -277,7 +277,7 @@ func TestWarningsFromManySourcesAreBounded(t *testing.T) {
 		time.Sleep(time.Minute)
 		n := flood()
 		if n != maxLogSources+1 {
-			t.Errorf("%d lines in the next minute, want %d", n, maxLogSources+1)
+			t.Errorf("a flood from many addresses logged %d lines in the next minute, want %d", n, maxLogSources+1)
 		}
 		want := fmt.Sprintf("suppressed=%d ", 2*10_000-2*maxLogSources-1)
 		if !strings.Contains(out.String(), "many sources") || !strings.Contains(out.String(), want) {
@@ -325,14 +325,14 @@ func TestLocalErrorLogsAreRateLimited(t *testing.T) {
 			time.Sleep(time.Second / 15)
 		}
 		if n := strings.Count(out.String(), "\n"); n != 1 {
-			t.Errorf("%d lines in 20 s, want 1:\n%s", n, out)
+			t.Errorf("a repeated send error logged %d lines in 20 s, want 1:\n%s", n, out)
 		}
 		// Other messages are still logged.
 		printf("[WARN] memberlist: Was able to connect to a#1 over TCP but UDP probes failed, network may be misconfigured")
 		printf("[ERR] memberlist: new trouble: x")
 		printf("[ERR] memberlist: new trouble: y")
 		if n := strings.Count(out.String(), "\n"); n != 3 {
-			t.Errorf("%d lines, want 3:\n%s", n, out)
+			t.Errorf("the log has %d lines after two other kinds of message, want 3:\n%s", n, out)
 		}
 	})
 }

@@ -287,7 +287,7 @@ func TestStreamLimiterBoundsMemory(t *testing.T) {
 					t.Fatal(err)
 				}
 				if g.reserved > maxReservedBytes {
-					t.Fatalf("%d bytes are held, want at most %d", g.reserved, maxReservedBytes)
+					t.Fatalf("the stream limiter has reserved %d bytes, want at most %d", g.reserved, maxReservedBytes)
 				}
 			}
 		}

@@ -215,7 +215,7 @@ func TestMessagesArriveOnlyWithCompatibleKeys(t *testing.T) {
 				return
 			}
 			if got := receive(t, to.PacketCh(), "packet"); !bytes.Equal(got.Buf, ping) {
-				t.Errorf("packet %x, want %x", got.Buf, ping)
+				t.Errorf("received packet = %x, want the ping %x", got.Buf, ping)
 			}
 			in := receive(t, to.StreamCh(), "stream")
 			defer in.Close()
@@ -251,7 +251,7 @@ func TestSend(t *testing.T) {
 	want := labelled(append(encodeMessage(msgUser), append([]byte("\x81\xaaUserMsgLen\xce\x00\x00\x00\x06"), "Kframe"...)...))
 	got, err := io.ReadAll(in)
 	if err != nil || !bytes.Equal(got, want) {
-		t.Errorf("received %q, %v, want %q", got, err, want)
+		t.Errorf("after Send, the receiver read %q (error %v), want %q", got, err, want)
 	}
 	at := to.Addr()
 	in.Close()
@@ -286,7 +286,7 @@ func TestShutdownWaitsForWatchStreamHandler(t *testing.T) {
 		t.Fatal(err)
 	}
 	if s := receive(t, got, "hello"); s != "hello" {
-		t.Errorf("OnWatchStream read %q, want hello", s)
+		t.Errorf("OnWatchStream read %q, want \"hello\"", s)
 	}
 	_ = p.Shutdown()
 	select {
@@ -328,7 +328,7 @@ func TestEachJoinAttemptExplainsItsOwnError(t *testing.T) {
 
 func TestUserState(t *testing.T) {
 	if got := userState(labelled(append(encodeMessage(msgPushPull, stateHeader{0, 3, true}), "abc"...))); string(got) != "abc" {
-		t.Errorf("userState() = %q, want abc", got)
+		t.Errorf("userState() = %q, want \"abc\"", got)
 	}
 	if got := userState(pushPullMessage(3, 9)); len(got) != 9 {
 		t.Errorf("userState(message with three nodes) = %q, want 9 bytes", got)

@@ -46,7 +46,7 @@ func TestTCPSegmentSizeFitsTunnelMTU(t *testing.T) {
 			defer in.Close()
 			for _, end := range []net.Conn{out, in} {
 				if got := segment(t, end); got > 1220 { // the minimum IPv6 MTU of 1,280, less headers
-					t.Errorf("%s, %s: segments of %d bytes, want at most 1220", host, tt.why, got)
+					t.Errorf("host %s, %s: TCP segment size = %d bytes, want at most 1220 to fit a tunnel's MTU", host, tt.why, got)
 				}
 			}
 		}

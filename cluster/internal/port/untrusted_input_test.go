@@ -122,7 +122,7 @@ func newTarget(t *testing.T) *target {
 		time.Sleep(time.Minute) // let the timers of suspicions and indirect pings fire
 		_ = ml.Shutdown()
 		if n := len(p.limiter.streams); n > 0 || p.limiter.reserved != 0 {
-			t.Errorf("%d streams and %d bytes are still held", n, p.limiter.reserved)
+			t.Errorf("the limiter still counts %d streams and %d reserved bytes after Shutdown, want none", n, p.limiter.reserved)
 		}
 	})
 	return &target{s, keys, ml}
@@ -176,7 +176,7 @@ func attack(t *testing.T, b []byte) {
 					t.Errorf("%s, %s: an input of %d bytes allocated %d MiB, want at most %d bytes", how, way.name, len(b), got>>20, most)
 				}
 				if len(x.sent) > 1 {
-					t.Errorf("%s, %s: more than one datagram in reply", how, way.name)
+					t.Errorf("%s, %s: the port replied with several datagrams, want at most one", how, way.name)
 				}
 				for len(x.sent) > 0 {
 					<-x.sent

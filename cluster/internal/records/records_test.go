@@ -94,12 +94,12 @@ func TestServeChoosesDatagramOrStream(t *testing.T) {
 		n.server(tt.server).Serve(tt.server, tt.want)
 		n.finish()
 		if len(n.datagrams) != tt.datagrams || len(n.streams) != tt.streams {
-			t.Errorf("%s: %d datagrams and %d streams, want %d and %d", tt.why, len(n.datagrams), len(n.streams), tt.datagrams, tt.streams)
+			t.Errorf("%s: Serve sent %d datagrams and %d streams, want %d datagrams and %d streams", tt.why, len(n.datagrams), len(n.streams), tt.datagrams, tt.streams)
 		}
 		for _, frame := range slices.Concat(n.datagrams, n.streams) {
 			unwantedPatch := !tt.want.AcceptsPatches() && frame[0] != wire.FrameRecord
 			if !bytes.Equal(read(tt.asker, frame), tt.server.body) || unwantedPatch {
-				t.Errorf("%s: the member cannot read the answer %.40q", tt.why, frame)
+				t.Errorf("%s: the requester cannot decode the record from the response %.40q", tt.why, frame)
 			}
 		}
 	}
@@ -118,7 +118,7 @@ func TestRequestQueueIsBoundedAndDeduplicated(t *testing.T) {
 		workers := len(n.spawned)
 		n.finish()
 		if workers != maxStreamWorkers || len(n.streams) != min(members, maxQueuedRequests) {
-			t.Errorf("%d members: %d responses by %d goroutines, want %d by %d", members, len(n.streams), workers, min(members, maxQueuedRequests), maxStreamWorkers)
+			t.Errorf("requests from %d members got %d responses from %d goroutines, want %d responses from %d goroutines", members, len(n.streams), workers, min(members, maxQueuedRequests), maxStreamWorkers)
 		}
 	}
 }
@@ -135,6 +135,6 @@ func TestAnnouncementFrame(t *testing.T) {
 		t.Errorf("a large record is announced as %q, want a FrameMetadataVersion with version 5", frame)
 	}
 	if !bytes.Equal(read(before, frame), noise(5010)) || read(fakeTable{}, frame) != nil {
-		t.Error("the patch must apply to its base, and to nothing else")
+		t.Error("the announced patch failed on the previous record or applied without it, want it to apply only to the previous record")
 	}
 }

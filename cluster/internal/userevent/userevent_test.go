@@ -15,7 +15,7 @@ func TestEventExpiresAfterAMinute(t *testing.T) {
 	o.SetOldest(first)
 	number, second := o.Add(2 * time.Second)
 	if number != 2 || o.ExpireOldest(time.Minute) {
-		t.Fatalf("second event number = %d, HasEvents() after 59 s = %v, want 2 and nothing expired", number, o.HasEvents())
+		t.Fatalf("number of the second event = %d, want 2; HasEvents() after 59 s = %v, want true with no event expired", number, o.HasEvents())
 	}
 	now := time.Minute + time.Second
 	if !o.ExpireOldest(now) || o.ExpireOldest(now) || !Expired(first, now) || Expired(second, now) {

@@ -124,7 +124,7 @@ func (a *acceptor) want(t *testing.T, kinds ...Kind) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !slices.Equal(a.events, kinds) {
-		t.Fatalf("events %v, want %v", a.events, kinds)
+		t.Fatalf("stream events on the accepting side = %v, want %v", a.events, kinds)
 	}
 	a.events = nil
 }

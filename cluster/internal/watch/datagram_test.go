@@ -100,14 +100,14 @@ func TestHeartbeatsUseOnlyUDPWhileItWorks(t *testing.T) {
 		beatWithRetransmits(10*time.Second, a, b)
 		before := a.host.Counters()
 		if got := beatWithRetransmits(time.Minute, a, b); got > 750*time.Millisecond {
-			w.Errorf("longest silence = %v, want at most 750ms", got)
+			w.Errorf("longest gap between heartbeats = %v, want at most 750ms", got)
 		}
 		after := a.host.Counters()
 		if n := after.StreamBytes - before.StreamBytes; n != 0 {
-			w.Errorf("%d bytes on the streams, want 0", n)
+			w.Errorf("sent %d bytes over TCP streams while UDP works, want 0", n)
 		}
 		if n := after.Packets - before.Packets; n != 80 {
-			w.Errorf("%d datagrams in a minute, want 80", n)
+			w.Errorf("counted %d heartbeat datagrams in a minute, want 80", n)
 		}
 		if p := a.link().EchoWait; p != 0 {
 			w.Errorf("EchoWait = %v, want 0", p)
@@ -130,17 +130,17 @@ func TestHeartbeatsFallBackToStreamOnUDPLoss(t *testing.T) {
 			}
 			lossy.setBlocked(true)
 			if got := beatWithRetransmits(1500*time.Millisecond, a, b); got > time.Second {
-				w.Errorf("lost %s: longest silence at the start of the loss = %v, want at most 1s", who, got)
+				w.Errorf("with UDP %s dropped: longest gap between heartbeats at the start of the loss = %v, want at most 1s", who, got)
 			}
 			if got := beatWithRetransmits(time.Minute, a, b); got > 750*time.Millisecond {
-				w.Errorf("lost %s: longest silence during the loss = %v, want at most 750ms", who, got)
+				w.Errorf("with UDP %s dropped: longest gap between heartbeats during the loss = %v, want at most 750ms", who, got)
 			}
 			lossy.setBlocked(false)
 			beatWithRetransmits(15*time.Second, a, b)
 			before := a.host.Counters()
 			beatWithRetransmits(time.Minute, a, b)
 			if n := a.host.Counters().StreamBytes - before.StreamBytes; n != 0 {
-				w.Errorf("lost %s: %d bytes on the streams after UDP recovered, want 0", who, n)
+				w.Errorf("after dropping UDP %s: sent %d bytes over TCP streams once UDP recovered, want 0", who, n)
 			}
 			w.want(who+": dialler", a.takeEvents(), "")
 			w.want(who+": acceptor", b.takeEvents(), "")
@@ -174,7 +174,7 @@ func TestForgedAndReplayedDatagramsAreIgnored(t *testing.T) {
 			w.Errorf("%d replies to forged and replayed datagrams, want 0", n)
 		}
 		if b.AuthFailures() == 0 {
-			w.Error("AuthFailures() = 0 after forged datagrams, want more")
+			w.Error("AuthFailures() = 0 after forged datagrams, want at least 1")
 		}
 		a.Disconnect(2, watch.Goodbye)
 		time.Sleep(100 * time.Millisecond)

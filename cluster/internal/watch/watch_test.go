@@ -202,7 +202,7 @@ func TestHeartbeatsArriveAtBothEndsOfStream(t *testing.T) {
 		for _, p := range []*peer{a, b} {
 			l := p.link()
 			if quiet := time.Since(l.LastHeard); quiet > 750*time.Millisecond || l.EchoWait != 0 {
-				w.Errorf("peer %d: silent for %v, EchoWait = %v, want at most 750ms and 0", p.id, quiet, l.EchoWait)
+				w.Errorf("peer %d: last heartbeat was %v ago, want at most 750ms; EchoWait = %v, want 0", p.id, quiet, l.EchoWait)
 			}
 		}
 		if n := a.AuthFailures() + b.AuthFailures(); n != 0 {
@@ -217,7 +217,7 @@ func TestEchoWaitGrowsDuringOutageAndResets(t *testing.T) {
 		beat(3*time.Second, a)
 		a.SendHeartbeats()
 		if l := a.link(); l.EchoWait == 0 {
-			w.Error("EchoWait = 0 right after a heartbeat, want more")
+			w.Error("EchoWait = 0 right after a heartbeat, want a positive duration")
 		}
 		time.Sleep(100 * time.Millisecond)
 		w.net.Isolate(b.host)
@@ -399,7 +399,7 @@ func TestNewerStreamReplacesOlder(t *testing.T) {
 		w.want("acceptor's streams", b.streams(), "1 in")
 		w.want("events after more heartbeats", a.takeEvents()+b.takeEvents(), "")
 		if n := a.host.Streams(); n != 1 {
-			w.Errorf("%d connections are open, want 1", n)
+			w.Errorf("%d connections are open after the newer stream replaced the older, want 1", n)
 		}
 	})
 }
@@ -497,7 +497,7 @@ func TestStreamNeedsMatchingKeyAndLabel(t *testing.T) {
 			}
 			w.want(tt.a+" to "+tt.b, a.takeEvents()+b.takeEvents(), "2 failed")
 			if b.AuthFailures() == 0 {
-				w.Errorf("%s to %s: AuthFailures() = 0, want more", tt.a, tt.b)
+				w.Errorf("dial from %s to %s: AuthFailures() = 0, want at least 1", tt.a, tt.b)
 			}
 			if n := b.host.Counters().StreamBytes; n != 0 {
 				w.Errorf("%s to %s: the unauthenticated dialler was sent %d bytes, want 0", tt.a, tt.b, n)
@@ -571,7 +571,7 @@ func TestConcurrentDialsAreDeduplicated(t *testing.T) {
 			a.Dial(2, a.addr, step.probe)
 			synctest.Wait()
 			if n := dials.Load(); n != step.want {
-				w.Errorf("%s: %d dials, want %d", step.name, n, step.want)
+				w.Errorf("after the step \"%s\": %d dials were started in total, want %d", step.name, n, step.want)
 			}
 		}
 		time.Sleep(2 * time.Second)

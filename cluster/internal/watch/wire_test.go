@@ -81,14 +81,14 @@ func TestFieldsFromNewerVersionsAreIgnored(t *testing.T) {
 		t.Fatal(err)
 	}
 	if h, _, err := parseHello(b, []secret{goldenKey}); err != nil || h != goldenHello {
-		t.Errorf("hello: got %v, %v, want %v", h, err, goldenHello)
+		t.Errorf("parseHello(message with extra fields) = %v, %v, want %v", h, err, goldenHello)
 	}
 	answer := appendFutureFields(goldenReply.encode(&goldenKey, long), []byte("and more"), &goldenKey, "reply", long)
 	if b, err = readMessage(bytes.NewReader(answer), replyBodySize); err != nil {
 		t.Fatal(err)
 	}
 	if r, err := parseReply(b, &goldenKey, long); err != nil || r != goldenReply {
-		t.Errorf("reply: got %v, %v, want %v", r, err, goldenReply)
+		t.Errorf("parseReply(message with extra fields) = %v, %v, want %v", r, err, goldenReply)
 	}
 }
 
@@ -330,7 +330,7 @@ func TestOnlyWatchStreamsToThisInstanceStayOpen(t *testing.T) {
 				up := <-events
 				last := <-events
 				if up != Up || last != Left {
-					t.Errorf("%s: events = %v, %v, want up, left", tt.name, up, last)
+					t.Errorf("%s: stream events = %v and %v, want \"up\" and then \"left\"", tt.name, up, last)
 				}
 			}
 			w.Close()

@@ -40,7 +40,7 @@ func TestParseMetaNeedsOverlappingVersions(t *testing.T) {
 	} {
 		v, err := ParseMeta(tt.meta)
 		if v != tt.want || (err == nil) != (tt.want > 0) {
-			t.Errorf("%s: got version %d, %v, want %d", tt.name, v, err, tt.want)
+			t.Errorf("%s: ParseMeta() = version %d, error %v, want version %d (0 means an error)", tt.name, v, err, tt.want)
 		}
 		if tt.want == 0 && (!errors.Is(err, ErrVersion) || !strings.Contains(err.Error(), "upgrade the older of the two")) {
 			t.Errorf("%s: ParseMeta() = %q, want an ErrVersion that says to upgrade", tt.name, err)
@@ -48,11 +48,11 @@ func TestParseMetaNeedsOverlappingVersions(t *testing.T) {
 	}
 	for _, b := range [][]byte{nil, {}, {MinVersion}, {0, 2}, {3, 2}} {
 		if v, err := ParseMeta(b); !errors.Is(err, core.ErrWire) {
-			t.Errorf("meta %x: got %d, %v, want ErrWire", b, v, err)
+			t.Errorf("ParseMeta(%x) = %d, %v, want ErrWire", b, v, err)
 		}
 	}
 	if n := len(AppendMeta(nil)); n > memberlist.MetaMaxSize {
-		t.Errorf("meta of %d bytes: memberlist panics above %d", n, memberlist.MetaMaxSize)
+		t.Errorf("the node metadata has %d bytes, want at most %d, above which memberlist panics", n, memberlist.MetaMaxSize)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestCutFrame(t *testing.T) {
 	for i, want := range frames {
 		got, rest, err := CutFrame(b)
 		if !bytes.Equal(got, want) || err != nil {
-			t.Fatalf("frame %d: got %q, %v, want %q", i, got, err, want)
+			t.Fatalf("CutFrame() for frame %d = %q, %v, want %q", i, got, err, want)
 		}
 		b = rest
 	}

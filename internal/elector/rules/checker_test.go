@@ -30,7 +30,7 @@ func runSeeds(t *testing.T, first, end int) {
 		if m == nil {
 			continue
 		}
-		t.Errorf("-seed %d: %v\n%+v", seed, m, w.scenario)
+		t.Errorf("the simulation with -seed %d violated an invariant: %v\nscenario: %+v", seed, m, w.scenario)
 		if !traced[m.goal] {
 			traced[m.goal] = true
 			t.Logf("shard %d:\n%s", m.shard, w.formatTrace(m.shard, *traceLines))
@@ -112,7 +112,7 @@ func TestDisablingDampingViolatesAnInvariant(t *testing.T) {
 		}
 		w.run(10 * time.Minute)
 		if m := w.checker.violation; (m != nil) != wantMiss {
-			t.Errorf("disabled rules %b: violation = %v, want one only without damping:\n%s", disabled, m, w.formatTrace(None, *traceLines))
+			t.Errorf("disabled rules %b: violation = %v, want one only when ruleDamping is disabled:\n%s", disabled, m, w.formatTrace(None, *traceLines))
 		}
 	}
 }

@@ -162,7 +162,7 @@ func TestClaimIsWithdrawnBeforeStopOrRestart(t *testing.T) {
 			m.OnView(view(m.Step(simEpoch).OwnedShards...))
 			event(m)
 			if d := m.Step(simEpoch); does(d) || len(d.OwnedShards) > 0 {
-				t.Errorf("before action %d: Step() = %+v, want only the claim withdrawn", next, d)
+				t.Errorf("before the stop or start action (kind %d): Step() = %+v, want no owned shards and the action still deferred", next, d)
 			}
 			now := simEpoch.Add(WithdrawTimeout)
 			if agentAnswers {
@@ -170,7 +170,7 @@ func TestClaimIsWithdrawnBeforeStopOrRestart(t *testing.T) {
 				m.OnView(view())
 			}
 			if d := m.Step(now); !does(d) {
-				t.Errorf("action %d is missing from %+v", next, d)
+				t.Errorf("after shard ownership was withdrawn, the stop or start action (kind %d) is missing from Step() = %+v", next, d)
 			}
 		}
 	}
