@@ -96,7 +96,7 @@ func TestMemberThatStartsDrainingIsNeverEligible(t *testing.T) {
 
 // A member stops draining and then crashes. A newcomer cannot fetch its record, but must not show
 // it as draining.
-func TestCrashedMemberDoesNotShowAnOldDrain(t *testing.T) {
+func TestMemberThatCrashesAfterDrainEndsIsNotShownAsDraining(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		others := w.group(2)
 		app := w.start("app", 10, seeds(0), func(c *cluster.Config) { c.Draining = true })

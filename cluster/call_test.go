@@ -10,7 +10,7 @@ import (
 )
 
 // A member that joins within a minute of an event still receives the event, along with its age.
-func TestNewcomerReceivesEventWithItsAge(t *testing.T) {
+func TestNewMemberReceivesEarlierEventWithItsAge(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(8)
@@ -103,7 +103,7 @@ func TestEventSentJustBeforeLeaveIsDelivered(t *testing.T) {
 }
 
 // A newcomer receives an event even if the sender is suspect when the newcomer joins.
-func TestNewcomerReceivesEventFromSuspectSender(t *testing.T) {
+func TestNewMemberReceivesEventFromSuspectSender(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4)
 		time.Sleep(time.Minute)

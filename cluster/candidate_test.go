@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCandidatesRoundTripInRecord(t *testing.T) {
+func TestElectionCandidatesRoundTripInMemberRecord(t *testing.T) {
 	c := Candidate{Election: "jobs", ID: "a", Shards: 1024}
 	for i := range c.Shards {
 		c.Owned = append(c.Owned, Claim{i, 1 + uint64(i%2)*(MaxFence-1)}) // maximizes the fence deltas

@@ -263,7 +263,7 @@ func TestReplayedStreamsChangeNoView(t *testing.T) {
 
 // Without a key, a member refutes a forged verdict about itself. With a key, the forgery is
 // ignored.
-func TestForgedVerdictsAreUndone(t *testing.T) {
+func TestForgedMemberStateIsRefutedOrIgnored(t *testing.T) {
 	slow.Simulation(t)
 	for _, state := range []core.State{core.Suspect, core.Failed, core.Left, core.Forgotten, core.Replaced} {
 		t.Run(state.String(), func(t *testing.T) {
@@ -551,7 +551,7 @@ func TestSuspicionsFromOldSessionAreIgnored(t *testing.T) {
 
 // A forged verdict claims that a member is unreachable. Its partners can still connect to it, so
 // the verdict is refuted.
-func TestForgedUnreachableVerdictIsRefuted(t *testing.T) {
+func TestMemberRefutesForgedClaimThatItIsUnreachable(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
 		settle()
@@ -574,7 +574,7 @@ func TestForgedUnreachableVerdictIsRefuted(t *testing.T) {
 // A forged record claims to have replaced a member. The member refutes the claim by naming the
 // forged instance as its predecessor. A member has only one predecessor, so after a second forgery
 // with a lower ID, it continues as a new instance.
-func TestMemberSurvivesForgedSuccessors(t *testing.T) {
+func TestMemberStaysAliveDespiteForgedClaimsToReplaceIt(t *testing.T) {
 	withAndWithoutKey(t, func(t *testing.T, w *world, edit func(*cluster.Config)) {
 		ps := w.group(4, edit)
 		settle()

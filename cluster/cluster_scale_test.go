@@ -14,12 +14,12 @@ import (
 
 func long() bool { return slow.LongEnabled() }
 
-// TestScale runs joins, changes and failures in clusters of increasing size, in virtual time, with
+// TestScaleKeepsConvergenceTimeAndTrafficWithinLimits runs joins, changes and failures in clusters of increasing size, in virtual time, with
 // ten services per host and 1 ms links. The runs with 512 and 1,000 members skip the partition.
 // They take minutes and several gigabytes, so they run only on demand:
 //
 //	PEER_TEST_TIER=long go test -run TestScale -v -timeout 2h ./cluster
-func TestScale(t *testing.T) {
+func TestScaleKeepsConvergenceTimeAndTrafficWithinLimits(t *testing.T) {
 	slow.LargeSimulation(t)
 	sizes := []int{8, 32, 72} // above 64, changes are relayed instead of sent to all
 	if long() {

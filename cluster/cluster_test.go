@@ -167,7 +167,7 @@ func stateOf(p *peer, name string) string {
 	return strings.Join(out, " ")
 }
 
-func TestJoin(t *testing.T) {
+func TestJoiningMemberAndItsTagsAreSeenByAllMembers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(8)
 		start := time.Now()
@@ -264,7 +264,7 @@ func TestRestartReplacesOldInstance(t *testing.T) {
 
 // A host without a data directory restarts with its clock set back. Its new instance looks older
 // than the previous one, but still replaces it.
-func TestRestartAfterTheClockWasSetBack(t *testing.T) {
+func TestRestartWithClockSetBackStillReplacesOldInstance(t *testing.T) {
 	for _, down := range []time.Duration{0, time.Minute} {
 		t.Run(down.String(), func(t *testing.T) {
 			inWorld(t, func(t *testing.T, w *world) {
@@ -352,7 +352,7 @@ func TestMemberJoinsSeedThatStartsLate(t *testing.T) {
 	})
 }
 
-func TestForget(t *testing.T) {
+func TestForgetRemovesFailedMemberButRejectsLiveOrUnknownOne(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)
 		if err := ps[0].Forget("nobody"); err != cluster.ErrUnknown {
@@ -429,7 +429,7 @@ func TestValidateReportsAllErrors(t *testing.T) {
 }
 
 // A suspect member may be dead, so Join must contact it instead of assuming success.
-func TestJoinThroughDeadSuspectFails(t *testing.T) {
+func TestJoinFailsIfSeedIsAPoweredOffSuspectMember(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)
 		settle()

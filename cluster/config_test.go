@@ -31,7 +31,7 @@ func TestKeyFileIsEnoughToJoinEncryptedCluster(t *testing.T) {
 	}
 }
 
-func TestIgnoredFieldsAreLogged(t *testing.T) {
+func TestIgnoredConfigFieldsAreLogged(t *testing.T) {
 	missing := filepath.Join(t.TempDir(), "key")
 	for want, edit := range map[string]func(*cluster.Config){
 		"":                        keyedByFile(t, missing, testKey),

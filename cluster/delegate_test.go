@@ -203,7 +203,7 @@ func alive(name, addr string, port uint16, meta []byte, vsn ...uint8) *memberlis
 	return n
 }
 
-func TestNotifyAlive(t *testing.T) {
+func TestNotifyAliveAcceptsOnlyValidNodes(t *testing.T) {
 	good := wire.AppendMeta(nil)
 	p2 := nodeName("p2", 2<<22)
 	for _, tt := range []struct {
@@ -277,7 +277,7 @@ func TestNotifyAlive(t *testing.T) {
 }
 
 // The number of departed members is capped, and reaching the cap does not block a newcomer.
-func TestDepartedMembersDoNotBlockNewcomer(t *testing.T) {
+func TestDepartedMembersDoNotBlockNewMemberFromJoining(t *testing.T) {
 	c := newOfflineCluster(t)
 	const n = 6_000
 	recs := make([]core.Record, 0, n)

@@ -94,7 +94,7 @@ func samples(tb testing.TB) []struct {
 	}
 }
 
-func TestGoldenWire(t *testing.T) {
+func TestGoldenWireFileMatchesEncodedMessages(t *testing.T) {
 	const path = "testdata/wire.golden"
 	var got strings.Builder
 	for _, f := range samples(t) {

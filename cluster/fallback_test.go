@@ -9,7 +9,7 @@ import (
 
 // An overloaded peer reads datagrams late, so it marks no new links as UDP-blocked. Links that are
 // already marked stay marked.
-func TestOverloadedPeerMarksNoNewLinksUDPBlocked(t *testing.T) {
+func TestOverloadedPeerDoesNotMistakeSilenceForBlockedUDP(t *testing.T) {
 	find := func(peer uint64) (destination, bool) {
 		return destination{addr: netip.AddrPortFrom(netip.MustParseAddr("10.0.0.1"), uint16(peer))}, true
 	}

@@ -66,7 +66,7 @@ func requireRotated(t *testing.T, r cluster.KeyReport, err error, members int, a
 	}
 }
 
-func TestRotate(t *testing.T) {
+func TestRotateSwitchesAllMembersToNewKeyAndExpiresOldKey(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10, keyed(testKey), graceOf(10*time.Minute))
@@ -115,7 +115,7 @@ func TestRotate(t *testing.T) {
 
 // Repeated rotations cause no false suspicions while tags change, members join and datagrams may be
 // lost.
-func TestRotateUnderLoad(t *testing.T) {
+func TestRotateUnderLoadCausesNoFalseSuspicions(t *testing.T) {
 	slow.Test(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(10, keyed(testKey))
@@ -145,7 +145,7 @@ func TestRotateUnderLoad(t *testing.T) {
 	})
 }
 
-func TestRotateReadmitsAbsentMemberWithinGrace(t *testing.T) {
+func TestMemberThatMissedKeyRotationRejoinsWithinGracePeriod(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(5, keyed(testKey), graceOf(24*time.Minute))
@@ -286,7 +286,7 @@ func TestRotateDuringPartitionSpreadsAfterHealing(t *testing.T) {
 	})
 }
 
-func TestInstallUseAndRemoveKeyReachAllMembers(t *testing.T) {
+func TestInstallingActivatingOrRemovingAKeyReachesAllMembers(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(4, keyed(testKey))
 		settle()
@@ -512,7 +512,7 @@ func TestEncryptionSwitchSurvivesRestart(t *testing.T) {
 }
 
 // Forged progress messages cannot make a member switch to encryption early.
-func TestForgedProgressDoesNotStartEncryption(t *testing.T) {
+func TestForgedProgressMessagesDoNotEnableEncryptionEarly(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(3)
 		settle()

@@ -44,7 +44,7 @@ func (r *resettingNetwork) die() {
 
 // When all other members crash at once, the survivor dials new partners that are still exiting. It
 // must retry a reset dial immediately, not a second later.
-func TestSurvivorRetriesResetDialsImmediately(t *testing.T) {
+func TestDialToCrashedMemberIsRetriedImmediatelyAfterConnectionReset(t *testing.T) {
 	for _, n := range []int{2, 6, 10, 20} {
 		inWorld(t, func(t *testing.T, w *world) {
 			var last *resettingNetwork

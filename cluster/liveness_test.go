@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 )
 
-func TestLiveReportsStuckMembershipLoop(t *testing.T) {
+func TestLivenessCheckFailsWhenMembershipLoopIsStuck(t *testing.T) {
 	for _, tt := range []struct {
 		name         string
 		blocked, ask time.Duration // both measured from the same instant

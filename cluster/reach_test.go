@@ -11,7 +11,7 @@ import (
 )
 
 // Reach tests each protocol and direction separately, and reports exactly which paths work.
-func TestReach(t *testing.T) {
+func TestReachReportsWhichNetworkPathsWork(t *testing.T) {
 	type link = memnet.Link
 	for _, tt := range []struct {
 		name     string
@@ -68,7 +68,7 @@ func TestReach(t *testing.T) {
 
 // The first connection attempts are lost. Reach opens a new connection without waiting for them,
 // and finishes soon after the network recovers.
-func TestReachRedialsAfterLostPackets(t *testing.T) {
+func TestReachabilityCheckRedialsAfterLostPackets(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		ps := w.group(2)
 		settle()

@@ -103,7 +103,7 @@ func TestChangeIsRelayedAroundBrokenLink(t *testing.T) {
 }
 
 // A newcomer reports Joined only when it has all services, even if they take seconds to arrive.
-func TestJoinedWaitsForAllServices(t *testing.T) {
+func TestMemberReportsJoinedOnlyOnceItKnowsAllServices(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		const members, services = 7, 300 // too many to fit in one table exchange

@@ -240,7 +240,7 @@ func TestOversizedOrInvalidRecordIsRejected(t *testing.T) {
 
 // Even with the maximum number of services, the record has enough space to drain the host and mark
 // every service as critical.
-func TestFullRecordStillHasSpaceForDrain(t *testing.T) {
+func TestMemberCanDrainEvenIfItsRecordIsAtSizeLimit(t *testing.T) {
 	slow.Simulation(t)
 	inWorld(t, func(t *testing.T, w *world) {
 		var all []cluster.Service

@@ -166,7 +166,7 @@ func TestSavesContinueAfterASlowWrite(t *testing.T) {
 	})
 }
 
-func TestHangingDiskIsReportedAndNotAwaited(t *testing.T) {
+func TestHangingDiskIsReportedAndDoesNotBlockClose(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := &slowFS{FS: new(memfs.FS)}
 		a := w.start("a", 0, inDir(disk))
@@ -270,7 +270,7 @@ func TestIdleClusterRecoversDespiteWrongClocks(t *testing.T) {
 
 // An absent member is forgotten after this peer has run for ForgetAfter without seeing it. The time
 // adds up across restarts, and downtime does not count.
-func TestForgetAfterExcludesLocalDowntime(t *testing.T) {
+func TestOwnDowntimeDoesNotCountTowardForgettingAMember(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		disk := new(memfs.FS)
 		knows := func() bool {

@@ -119,7 +119,7 @@ func TestManyDeadSeedsLogOneLine(t *testing.T) {
 }
 
 // Hosts may share a seed list, so a peer warns about its own address only if that is the only seed.
-func TestOwnAddressWarnsOnlyAsSoleSeed(t *testing.T) {
+func TestOwnAddressCausesWarningOnlyIfItIsTheOnlySeed(t *testing.T) {
 	for _, tt := range []struct{ seeds, want string }{{"0 1", ""}, {"0 2", ip(2)}, {"0", ip(0)}} {
 		inWorld(t, func(t *testing.T, w *world) {
 			w.start("b", 1)

@@ -7,7 +7,7 @@ import (
 )
 
 // Sending while the host's address changes is safe, although messages may be lost.
-func TestTellDuringAddressChangeIsSafe(t *testing.T) {
+func TestSendingMessagesDuringAddressChangeDoesNotRaceOrPanic(t *testing.T) {
 	a, err := Start(Config{Name: "a", Insecure: true, Bind: "127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ func states(s *selector.Selector[backend]) map[backend]string {
 }
 
 // After a Change, a selector and its views match a new selector that got the same peers from Set.
-func TestChangeGivesSameResultAsSet(t *testing.T) {
+func TestIncrementalChangeGivesSameResultAsReplacingAllPeers(t *testing.T) {
 	equal := repeat(9, 2)
 	for name, c := range map[string]struct {
 		weights []int
@@ -129,7 +129,7 @@ func TestSlowStartRampsFromATenthToFullWeight(t *testing.T) {
 }
 
 // A cooling peer that leaves no longer counts against MaxCooling.
-func TestRemovedPeerDoesNotCountTowardMaxCooling(t *testing.T) {
+func TestRemovedPeerDoesNotCountTowardLimitOnPeersInCooldown(t *testing.T) {
 	withSetAndChange(t, func(t *testing.T, set func(*selector.Selector[string], ...string)) {
 		s := ofStrings("me")
 		set(s, "a", "b")
@@ -142,7 +142,7 @@ func TestRemovedPeerDoesNotCountTowardMaxCooling(t *testing.T) {
 
 // In a large peer set, an updated value is visible immediately. The values of removed peers are
 // freed once a fifth of the peers have been removed.
-func TestLargeSetUpdatesAndFreesValues(t *testing.T) {
+func TestChangeToLargePeerSetUpdatesValuesAndFreesRemovedPeers(t *testing.T) {
 	var peers []*backend
 	for _, name := range names("p", 1500) {
 		peers = append(peers, &backend{name: name})

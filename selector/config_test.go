@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-func TestIgnoredFieldsAreLogged(t *testing.T) {
+func TestIgnoredConfigFieldsAreLogged(t *testing.T) {
 	defer log.SetOutput(log.Writer())
 	for want, cfg := range map[string]selector.Config[string]{
 		"":                         {Zone: strings.ToLower, Home: "a", HomeEnough: 1, Self: "a", SelfRule: selector.SelfNever},

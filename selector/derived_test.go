@@ -12,7 +12,7 @@ import (
 
 func even(p string) bool { return p[len(p)-1]%2 == 0 }
 
-func TestWhere(t *testing.T) {
+func TestWhereReturnsCachedSelectorOfMatchingPeers(t *testing.T) {
 	s := ofStrings("me")
 	s.Set(names("p", 10))
 	w := s.Where("even", even)
@@ -55,7 +55,7 @@ func TestWhere(t *testing.T) {
 
 // A view has its own position in the rotation, so its peers get equal shares despite picks on the
 // parent and changes to the peer set.
-func TestWhereKeepsItsOwnRotationPosition(t *testing.T) {
+func TestFilteredSelectorKeepsItsOwnRotationPosition(t *testing.T) {
 	s := ofStrings("me")
 	base := names("p", 20)
 	s.Set(base)
@@ -89,7 +89,7 @@ func TestWhereKeepsItsOwnRotationPosition(t *testing.T) {
 }
 
 // The cache of views evicts the least recently used names. An evicted view still works.
-func TestWhereCacheEvictsLeastRecentlyUsed(t *testing.T) {
+func TestFilteredSelectorCacheEvictsLeastRecentlyUsed(t *testing.T) {
 	s := ofStrings("me")
 	s.Set(names("p", 10))
 	first := s.Where("even", even)

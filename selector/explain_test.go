@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-func TestExplain(t *testing.T) {
+func TestExplainDescribesEachPeerWithoutSideEffects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[backend]{
 			ID: byName, Seed: "me", Policy: selector.Weighted, Weight: weightOf,

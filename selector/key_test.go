@@ -53,7 +53,7 @@ func TestAllClientsMapKeysToTheSamePeers(t *testing.T) {
 }
 
 // A selector that was updated with Change maps keys like a new selector with the same peers.
-func TestKeyMappingAfterChangeMatchesSet(t *testing.T) {
+func TestKeyMappingIsSameAfterIncrementalAndFullUpdate(t *testing.T) {
 	keys := names("key", 2000)
 	for _, n := range []int{20, 2000} {
 		peers := names("p", n)
@@ -208,7 +208,7 @@ func TestOrderListsSuccessiveOwnersOfKey(t *testing.T) {
 }
 
 // Even with hot keys, no peer has more than 5/4 of its share of the requests in flight, rounded up.
-func TestByKeyBoundsLoadWithHotKeys(t *testing.T) {
+func TestByKeyPolicyBoundsLoadWithHotKeys(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 10, 100} {
 		s := byKey("me", names("p", n))
 		rnd := rand.New(rand.NewPCG(9, uint64(n)))

@@ -121,7 +121,7 @@ func TestLatencyIsMovingAverage(t *testing.T) {
 }
 
 // The latency baseline takes minutes to rise, but falls immediately.
-func TestStrainedIsTrueWhileLatencyIsFarAboveBaseline(t *testing.T) {
+func TestSelectorReportsStrainWhileLatencyIsFarAboveBaseline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
 		s.Set([]string{"a"})

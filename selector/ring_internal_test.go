@@ -123,7 +123,7 @@ func handOverChange(t *testing.T, build func(*builder[string], *ring[string], de
 }
 
 // sortMarks handles both evenly distributed and tightly clustered marks.
-func TestSortMarks(t *testing.T) {
+func TestSortMarksMatchesStandardLibrarySort(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for _, n := range []int{0, 1, 2, 3, 100, 5000} {
 		for _, width := range []uint64{1 << 63, 1 << 40, 10, 1} {

@@ -43,7 +43,7 @@ func fields(pair string) []string {
 	return []string{a, b}
 }
 
-func TestSubset(t *testing.T) {
+func TestSubsetBalancesClientsAndMovesFewWhenAHostLeaves(t *testing.T) {
 	slowtest.Simulation(t)
 	for _, c := range []struct {
 		clients, peers, k int
@@ -81,7 +81,7 @@ func TestSubset(t *testing.T) {
 
 // Subset returns all peers if k is out of range. The selection does not depend on the input order,
 // or on whether the client list includes the caller.
-func TestSubsetEdgeCases(t *testing.T) {
+func TestSubsetIgnoresInputOrderAndReturnsAllPeersForInvalidSize(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 0))
 	peers := names("p", 10)
 	clients := names("c", 7)

@@ -391,7 +391,7 @@ func TestSlowStartAppliesWhenNewPeersDominate(t *testing.T) {
 
 // When the home zone has too few peers left, the missing peers' traffic goes to other zones. A view
 // assumes that it has lost the same proportion of its peers.
-func TestSetHome(t *testing.T) {
+func TestTrafficSpillsToOtherZonesWhenHomeZoneLosesTooManyPeers(t *testing.T) {
 	s := selector.New(selector.Config[backend]{ID: byName, Home: "here", Zone: func(b backend) string { return b.zone }})
 	set := func(home int) {
 		var all []backend
@@ -490,7 +490,7 @@ func TestHomeZoneIsPreferred(t *testing.T) {
 	}
 }
 
-func TestNearest(t *testing.T) {
+func TestNearestPolicyPicksPeersWithLowestRTT(t *testing.T) {
 	rtt := map[string]time.Duration{
 		"a": 300 * time.Microsecond, "b": 400 * time.Microsecond, "c": 500 * time.Microsecond,
 		"d": 2 * time.Millisecond, "e": 40 * time.Millisecond, "f": 0,
@@ -547,7 +547,7 @@ func TestNearestFallsBackToReportedLatency(t *testing.T) {
 }
 
 // Cancel releases a turn's load without recording a success or a failure.
-func TestCancelReleasesLoadWithoutAnOutcome(t *testing.T) {
+func TestCancelEndsRequestWithoutRecordingSuccessOrFailure(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Cooldown: time.Hour})
 	s.Set([]string{"a", "b", "c", "d"})
 	turn, err := s.Take(selector.Want{Exclude: []string{"a", "b", "c"}})
@@ -674,7 +674,7 @@ func TestExcludedShareIsSpreadOverAllPeers(t *testing.T) {
 }
 
 // A busy peer gets fewer picks, and an invalid load is treated as unknown.
-func TestSetLoads(t *testing.T) {
+func TestPeerWithHighReportedLoadGetsFewerPicks(t *testing.T) {
 	s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Policy: selector.LeastLoaded})
 	s.Set([]string{"idle", "usual", "busy", "negative", "not a number", "infinite", "unknown"})
 	loads := map[string]float64{"idle": 0, "usual": 0.5, "busy": 4, "negative": -1, "not a number": math.NaN(), "infinite": math.Inf(1)}
@@ -705,7 +705,7 @@ func TestSetLoads(t *testing.T) {
 }
 
 // Fastest assumes the mean latency for a peer that has no reports yet.
-func TestFastestTriesNewcomers(t *testing.T) {
+func TestFastestPolicyTriesNewPeers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Policy: selector.Fastest})
 		s.Set([]string{"fast", "slow", "new"})

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestNextWaitDoesNotWaitForSet(t *testing.T) {
+func TestNextWaitIsNotBlockedByConcurrentPeerUpdate(t *testing.T) {
 	s := New(Config[string]{ID: func(name string) string { return name }})
 	s.Set([]string{"anna"})
 	s.roster.mu.Lock() // simulates a slow Set

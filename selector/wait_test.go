@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-func TestNextWait(t *testing.T) {
+func TestNextWaitBlocksUntilAPeerIsAvailableOrContextEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := ofStrings("me")
 		w := s.Where("even", even)

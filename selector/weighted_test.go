@@ -63,7 +63,7 @@ func tally(t testing.TB, n int, next func() (backend, error)) map[string]int {
 }
 
 // In each period, peers are picked in exact proportion to their weights, at roughly even intervals.
-func TestWeightedIsExactAndSmooth(t *testing.T) {
+func TestWeightedPicksMatchWeightsExactlyAndAreEvenlySpaced(t *testing.T) {
 	for _, weights := range [][]int{
 		{1},
 		{7},

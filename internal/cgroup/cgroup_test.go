@@ -6,7 +6,7 @@ import (
 	"testing/fstest"
 )
 
-func TestMemoryLimit(t *testing.T) {
+func TestMemoryLimitIsReadFromCgroupV1OrV2(t *testing.T) {
 	for _, tt := range []struct {
 		file, text string
 		want       int64

@@ -12,7 +12,7 @@ import (
 
 // When one of a service's two probes starts failing, OnPass must not report a newer pass, even
 // though the service still counts as healthy.
-func TestOnPassAdvancesOnlyWhileAllProbesPass(t *testing.T) {
+func TestLastPassTimeAdvancesOnlyWhileAllProbesPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var down atomic.Bool
 		var latest atomic.Pointer[time.Time]

@@ -434,7 +434,7 @@ func TestWorstCheckDeterminesHealth(t *testing.T) {
 
 // A report can target a single TTL check. A report restored after a restart keeps its original
 // expiry.
-func TestReportOneAndRestoreAffectOneTTLCheck(t *testing.T) {
+func TestReportingOrRestoringOneTTLCheckLeavesOthersUnchanged(t *testing.T) {
 	first := checks.Spec{TTL: time.Minute, ID: "a", Initial: checks.Passing}
 	withChecker(t, first, nil, func(c *checks.Checker, _ *fakeTarget, _ *[]string) {
 		want := func(when, want string) {

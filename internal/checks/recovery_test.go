@@ -73,7 +73,7 @@ func (a *crashingApp) crashLoop(reasons ...Reason) (returns int) {
 	return returns
 }
 
-func TestCrashLoopLimitsReturnsToRotation(t *testing.T) {
+func TestCrashLoopingServiceReturnsToRotationALimitedNumberOfTimes(t *testing.T) {
 	nothing := func(*crashingApp) {}
 	stable := func(*crashingApp) { time.Sleep(time.Minute) }
 	registeringLoop := func(a *crashingApp) { a.crashLoop(Registered) }

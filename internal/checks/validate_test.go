@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/internal/checks"
 )
 
-func TestValidate(t *testing.T) {
+func TestValidateNamesEachInvalidField(t *testing.T) {
 	type spec = checks.Spec
 	header := func(h http.Header) spec { return spec{HTTP: "http://a", Header: h} }
 	ca := filepath.Join(t.TempDir(), "ca.pem")
@@ -70,7 +70,7 @@ func TestValidate(t *testing.T) {
 	}
 }
 
-func TestOperatorOnlySetting(t *testing.T) {
+func TestRiskyCheckSettingsAreRestrictedToOperators(t *testing.T) {
 	for _, c := range []struct {
 		spec checks.Spec
 		want bool

@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/internal/describe"
 )
 
-func TestState(t *testing.T) {
+func TestStateIsDescribedWithItsCause(t *testing.T) {
 	const addr = "10.0.0.2:7946"
 	for _, tt := range []struct {
 		state cluster.State
@@ -35,7 +35,7 @@ func TestState(t *testing.T) {
 	}
 }
 
-func TestInstanceWithPort(t *testing.T) {
+func TestInstanceWithPortOmitsRedundantID(t *testing.T) {
 	for id, want := range map[string]string{"": "web:80", "web": "web:80", "web-80": "web:80", "web-2": "web (web-2):80"} {
 		if got := describe.InstanceWithPort(api.Service{Name: "web", ID: id, Port: 80}); got != want {
 			t.Errorf("InstanceWithPort(ID %q) = %q, want %q", id, got, want)
@@ -43,7 +43,7 @@ func TestInstanceWithPort(t *testing.T) {
 	}
 }
 
-func TestRunProblems(t *testing.T) {
+func TestRunProblemsCountsJobsAndElectionsThatNeedAttention(t *testing.T) {
 	for want, problems := range map[string][]api.ExpectedName{
 		"1 job needs attention":               {{Problem: api.RunFailed}},
 		"2 elections need attention":          {{Problem: api.RunFailing}, {Problem: api.RunNoCandidates}},

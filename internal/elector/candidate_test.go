@@ -52,7 +52,7 @@ func untilStopped(ctx context.Context) rules.Outcome {
 	return rules.Stopped
 }
 
-func TestFailAfterIsMeasuredFromLastPassingCheck(t *testing.T) {
+func TestUnhealthyWorkerTimeoutStartsAtLastPassingCheck(t *testing.T) {
 	for name, tt := range map[string]struct{ passesUntil, stopped time.Duration }{
 		"never passes":      {-1, 30 * time.Second},
 		"passes for 45 s":   {45 * time.Second, 70 * time.Second},
@@ -128,7 +128,7 @@ func (e *testEntry) Release(context.Context) error {
 	return nil
 }
 
-func TestEntryWriter(t *testing.T) {
+func TestEntryWriterPublishesChangedTextAndRetriesOnError(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		steps := make(chan string, 100)
 		var failures atomic.Int32

@@ -35,7 +35,7 @@ func (soleCandidate) Close()                                   {}
 
 // A rolling restart moves to the next shard once the new worker has run for a second. Time spent
 // starting or cleaning up does not count.
-func TestRollingRestartWaitsForWorkerToRunASecond(t *testing.T) {
+func TestRollingRestartWaitsUntilWorkerHasRunForOneSecond(t *testing.T) {
 	const never = -1
 	for name, c := range map[string]struct {
 		start, run, cleanup time.Duration // timings of shard 0's new worker

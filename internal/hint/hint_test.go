@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestCommand(t *testing.T) {
+func TestCommandFormatsNamesAsSafeArguments(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
 		{Command("peer history %s", "jobs/db-backup.1"), "`peer history jobs/db-backup.1`"},
 		{Command("peer history %s", "café"), "`peer history café`"},
@@ -20,7 +20,7 @@ func TestCommand(t *testing.T) {
 	}
 }
 
-func TestQuote(t *testing.T) {
+func TestQuoteEscapesNameForShellOrUsesPlaceholder(t *testing.T) {
 	for _, c := range []struct{ name, unix, windows string }{
 		{"db backup", `'db backup'`, `"db backup"`},
 		{"it's", `'it'\''s'`, `"it's"`},

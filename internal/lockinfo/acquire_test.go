@@ -31,7 +31,7 @@ func (c breakingConn) Write(b []byte) (int, error) {
 	return c.Conn.Write(b)
 }
 
-func TestAcquireWithin(t *testing.T) {
+func TestAcquireWithinWaitsForHeldLockOnlyUntilTimeout(t *testing.T) {
 	const replyTimeout = time.Minute
 	for name, tt := range map[string]struct {
 		wait, heldFor, roundTrip time.Duration

@@ -10,7 +10,7 @@ import (
 
 // Commands cannot see a name that was passed to the agent as a flag, so candidates in a plain
 // election are also matched by hostname.
-func TestCandidateOfHost(t *testing.T) {
+func TestCandidateOfHostMatchesMemberNameOrHostname(t *testing.T) {
 	hostname, err := os.Hostname()
 	if err != nil {
 		t.Fatal(err)

@@ -18,7 +18,7 @@ func check(t *testing.T, err error) {
 }
 
 // In each case the socket's directory has just changed.
-func TestRanRecently(t *testing.T) {
+func TestRanRecentlyDistinguishesRestartFromOutage(t *testing.T) {
 	for name, tc := range map[string]struct {
 		dir         string
 		age         time.Duration // age of the .alive file; 0 if there is none

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/internal/retry"
 )
 
-func TestBackoff(t *testing.T) {
+func TestBackoffDoublesUpToMaximum(t *testing.T) {
 	b := retry.Backoff{First: time.Second, Max: 30 * time.Second}
 	for failures, want := range map[int]time.Duration{0: time.Second, 1: 2 * time.Second, 4: 16 * time.Second, 5: b.Max, 1 << 30: b.Max} {
 		if got := b.Delay(failures); got != want {
@@ -21,7 +21,7 @@ func TestBackoff(t *testing.T) {
 	}
 }
 
-func TestSleep(t *testing.T) {
+func TestSleepReturnsFalseEarlyWhenContextEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()

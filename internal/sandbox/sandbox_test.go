@@ -35,7 +35,7 @@ func TestHintIsGivenOnlyForSandboxErrors(t *testing.T) {
 	}
 }
 
-func TestPortHint(t *testing.T) {
+func TestPortHintIsGivenOnlyWhenPrivilegedPortIsDenied(t *testing.T) {
 	if got := PortHint("127.0.0.1:53", syscall.EACCES); (got == LowPortHint) != (runtime.GOOS == "linux") {
 		t.Errorf("PortHint(port 53, EACCES) = %q, want LowPortHint on Linux only", got)
 	}

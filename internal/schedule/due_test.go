@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-func TestDue(t *testing.T) {
+func TestDueReturnsNextScheduledRunInItsTimeZone(t *testing.T) {
 	const office = "CRON_TZ=Europe/Berlin 0 8-17 * * 1-5"
 	friday := time.Date(2026, 3, 27, 7, 0, 0, 0, time.UTC) // summer time begins on Sunday
 	for name, tt := range map[string]struct {
@@ -43,7 +43,7 @@ func TestDue(t *testing.T) {
 }
 
 // This format is already stored in users' histories, so Due must keep reading it.
-func TestDueReadsFormat3(t *testing.T) {
+func TestDueTimeIsReadFromStorageFormatVersion3(t *testing.T) {
 	const text = `{"cron":"0 * * * *","at_least_ms":5400000,"connect_wait_ms":60000,"zone":"Asia/Tokyo","offset":32400,"at":1774594800}`
 	_, overdue := Due(lockclient.Run{Started: time.Unix(1774594800, 0), KeptExpect: time.Hour, Schedule: text})
 	if got := overdue.Format(time.RFC3339); got != "2026-03-27T18:06:00+09:00" {

@@ -7,7 +7,7 @@ import (
 	_ "time/tzdata"
 )
 
-func TestExpectationComputesTimeUntilOverdue(t *testing.T) {
+func TestScheduleDeterminesTimeUntilJobIsOverdue(t *testing.T) {
 	for name, tt := range map[string]struct{ expect, start, want string }{
 		"a duration":                {"26h", "2026-03-06T03:00:00Z", "26h0m0s"},
 		"days":                      {"7d", "2026-03-06T03:00:00Z", "168h0m0s"},

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-func TestHostZone(t *testing.T) {
+func TestHostZoneIsReadFromZoneFileOrFallsBackToLocal(t *testing.T) {
 	etc := t.TempDir()
 	environ := filepath.Join(etc, "environ")
 	t.Setenv("TZ", "Etc/UTC")

@@ -35,7 +35,7 @@ type fakeFileInfo struct {
 func (f fakeFileInfo) Mode() fs.FileMode { return f.mode }
 func (f fakeFileInfo) Sys() any          { return &syscall.Stat_t{Uid: f.uid} }
 
-func TestHasPrivateMode(t *testing.T) {
+func TestHasPrivateModeAllowsGroupReadOnlyForRootOwnedFiles(t *testing.T) {
 	for f, want := range map[fakeFileInfo]bool{
 		{mode: 0o600, uid: 1000}: true,
 		{mode: 0o400, uid: 1000}: true,

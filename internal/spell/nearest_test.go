@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/internal/spell"
 )
 
-func TestNearest(t *testing.T) {
+func TestNearestSuggestsClosestWordForTypo(t *testing.T) {
 	words := []string{"agent", "lock", "locks", "members", "next", "o", "state", "tag", "wait_replicas"}
 	for misspelt, want := range map[string]string{
 		"membres": "members", "lcok": "lock", "locsk": "locks", "nxt": "next", "agents": "agent", "member": "members",

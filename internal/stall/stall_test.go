@@ -77,7 +77,7 @@ func TestDetectorReportsPeriodsWithoutAHealthyOwner(t *testing.T) {
 	}
 }
 
-func TestDetectWithoutAgent(t *testing.T) {
+func TestDetectWithoutAgentReportsStallOnlyIfAllCandidatesKeepFailing(t *testing.T) {
 	hold := func(node, text string, age time.Duration) api.Lock {
 		return api.Lock{Holder: &api.LockHolder{Node: node, Command: text}, Fence: uint64(epoch.Add(-age).UnixMicro())}
 	}

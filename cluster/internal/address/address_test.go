@@ -30,7 +30,7 @@ func wantErr(t testing.TB, what string, err error, want string) {
 	}
 }
 
-func TestCheckAnnounced(t *testing.T) {
+func TestCheckAnnouncedRejectsAddressesThatPeersCannotReach(t *testing.T) {
 	const lan, lan6, lo, lo6 = "10.0.0.1:7946", "[2001:db8::1]:7946", "127.0.0.1:7946", "[::1]:7946"
 	for _, tt := range []struct{ announced, own, want string }{
 		{"10.0.0.2:7946", lan, ""},

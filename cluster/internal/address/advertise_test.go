@@ -111,7 +111,7 @@ func TestChoosePrefersAddressThatReachesPeers(t *testing.T) {
 }
 
 // IsMissing is true only for errors that may go away once the network is up.
-func TestIsMissing(t *testing.T) {
+func TestOnlyErrorsFromUnreadyNetworkCountAsMissingAddress(t *testing.T) {
 	for in, want := range map[string]bool{
 		`{{ GetInterfaceIP "nosuch0" }}`:                         true,
 		`{{ GetAllInterfaces | offset 99999 | attr "address" }}`: true,
@@ -134,7 +134,7 @@ func TestIsMissing(t *testing.T) {
 	}
 }
 
-func TestChooseAdvertise(t *testing.T) {
+func TestAdvertiseAddressIsChosenFromBindAddressRouteAndInterfaces(t *testing.T) {
 	const lo = "lo 127.0.0.1, lo ::1, "
 	for _, tt := range []struct{ name, bind, ifaces, route, want, warning string }{
 		{"concrete", "10.0.0.5", "", "", "10.0.0.5", ""},
@@ -216,7 +216,7 @@ func TestChooseRefusesALinkLocalBind(t *testing.T) {
 	checkWarning(t, "with an advertised address", got.Warning, "forwarded|Config.Bind")
 }
 
-func TestChooseAdvertiseExplicit(t *testing.T) {
+func TestExplicitAdvertiseAddressIsValidatedAndUsed(t *testing.T) {
 	for _, tt := range []struct{ in, bind, want, warning, err string }{
 		{"198.51.100.7", "0.0.0.0", "198.51.100.7", "", ""}, // not a local address, as with NAT
 		{"198.51.100.7", "10.0.0.5", "198.51.100.7", "", ""},
@@ -260,7 +260,7 @@ func TestChooseAdvertiseExplicit(t *testing.T) {
 	}
 }
 
-func TestSplitAdvertise(t *testing.T) {
+func TestSplitAdvertiseReturnsHostAndPort(t *testing.T) {
 	for _, tt := range []struct {
 		in, host string
 		port     uint16

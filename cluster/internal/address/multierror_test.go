@@ -47,7 +47,7 @@ func TestJoinErrorsPassesThroughNilOrSingleError(t *testing.T) {
 	}
 }
 
-func TestSameFailure(t *testing.T) {
+func TestSameFailureRecognizesRepeatedErrors(t *testing.T) {
 	dead := deadAddresses(70)
 	none := JoinErrors("addresses, none answers", dead[:64])
 	later := JoinErrors("addresses, none answers", dead[5:])

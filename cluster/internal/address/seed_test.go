@@ -168,7 +168,7 @@ func resolveSeed(t testing.TB, text string, r Resolver) ([]netip.AddrPort, error
 	return s.Resolve(t.Context(), r)
 }
 
-func TestSeedResolves(t *testing.T) {
+func TestSeedResolvesHostnamesAndSRVRecordsToAddresses(t *testing.T) {
 	dns := &fakeDNS{
 		hosts: map[string]string{
 			"one":   "10.0.0.1",
@@ -275,7 +275,7 @@ func TestSeedLooksTargetsUpInParallel(t *testing.T) {
 	})
 }
 
-func TestSeedObeysItsContext(t *testing.T) {
+func TestSeedResolutionStopsAtContextDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dns := &fakeDNS{srvs: map[string]string{"x": "a.:1 b.:2"}, delay: time.Hour}
 		for _, text := range []string{"host", "dnssrv+x"} {

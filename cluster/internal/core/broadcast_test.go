@@ -46,7 +46,7 @@ func newIdleFixture(t *testing.T, members int) *fixture {
 
 // In a small cluster, a verdict is sent to every member. In a large one, it is sent to the subject,
 // both neighbours and a few random members.
-func TestVerdictFanoutDependsOnClusterSize(t *testing.T) {
+func TestFailureGossipFanoutDependsOnClusterSize(t *testing.T) {
 	for members, want := range map[int]int{maxDirectClusterSize - 1: maxDirectClusterSize - 2, 3 * maxDirectClusterSize: 1 + 2 + rebroadcastFanout} {
 		r := newIdleFixture(t, members)
 		r.subject = r.ringMemberAt(2)

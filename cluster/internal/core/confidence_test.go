@@ -97,7 +97,7 @@ func TestPeerTrustsViewDespiteRefusedConnections(t *testing.T) {
 
 // A newcomer gives its partners time to respond before it doubts its view or considers itself cut
 // off.
-func TestNewcomerWaitsForNeighboursBeforeReportingIsolation(t *testing.T) {
+func TestNewMemberWaitsForNeighboursBeforeReportingIsolation(t *testing.T) {
 	for _, tt := range []struct {
 		members       int
 		wait          time.Duration
@@ -121,7 +121,7 @@ func TestNewcomerWaitsForNeighboursBeforeReportingIsolation(t *testing.T) {
 
 // On a slow link, a partner's first stream may take longer than silentAfter to open. The peer must
 // not doubt its view while it waits, even if more members join in the meantime.
-func TestPeerTrustsViewWhileStreamsOpen(t *testing.T) {
+func TestPeerTrustsViewWhileStillConnectingToNewNeighbours(t *testing.T) {
 	for age, want := range map[time.Duration]bool{streamOpensWithin: false, streamOpensWithin + 2*TickEvery: true} {
 		r := newFixture(t, 2)
 		join := func(members int) {
@@ -221,7 +221,7 @@ func TestPeerTrustsViewAgainOnceNeighboursRespond(t *testing.T) {
 
 // A peer that hears few partners waits degradedObjectionWait for objections before it reaches a
 // verdict, even with a majority.
-func TestFailureVerdictIsDelayedWhenFewNeighboursRespond(t *testing.T) {
+func TestSuspicionIsDelayedWhenFewNeighboursRespond(t *testing.T) {
 	r := newFixture(t, 7)
 	r.hearOnly(r.table.rows[recOf(1).ID], r.table.rows[recOf(2).ID])
 	r.wait(silentAfter + TickEvery)
@@ -303,7 +303,7 @@ func TestIsolatedPeerEventuallyShowsOthersFailed(t *testing.T) {
 }
 
 // A peer that is cut off shows a member as failed as soon as SWIM declares the member dead.
-func TestIsolatedPeerShowsSWIMVerdict(t *testing.T) {
+func TestIsolatedPeerShowsMemberFailedWhenSWIMReportsItDead(t *testing.T) {
 	r := newFixture(t, 50)
 	far := r.ringMemberAt(25).ID
 	r.hearOnly()

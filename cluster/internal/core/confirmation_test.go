@@ -20,7 +20,7 @@ func (r *fixture) receiveNews(from ID, s string, change ...func(*Record)) *Outpu
 }
 
 // A verdict that may come from the other side of a partition does not take effect immediately.
-func TestGossipedVerdictNeedsConfirmationIfPartitionIsPossible(t *testing.T) {
+func TestFailureGossipNeedsConfirmationIfPartitionIsPossible(t *testing.T) {
 	other := recOf(1).ID
 	nothing := func(*fixture) {}
 	for _, tt := range []struct {
@@ -77,7 +77,7 @@ func TestPeerThatDistrustsItsViewGossipsSuspicionsWithoutSender(t *testing.T) {
 
 // A peer asks the accused member and that member's partners to confirm a pending verdict. If
 // several verdicts arrive, the most severe takes effect verdictConfirmWait after the first arrived.
-func TestMostSeverePendingVerdictTakesEffect(t *testing.T) {
+func TestMostSeverePendingFailureReportTakesEffect(t *testing.T) {
 	r := newFixture(t, 7)
 	r.setOwnEvidence(NoEvidence)
 	table := func(s string) {
@@ -106,7 +106,7 @@ func TestMostSeverePendingVerdictTakesEffect(t *testing.T) {
 
 // Each row gives a verdict received in a table, an event while that verdict is pending, and the
 // expected record after verdictConfirmWait.
-func TestNewEvidenceCanOverridePendingVerdict(t *testing.T) {
+func TestNewEvidenceCanOverridePendingFailureReport(t *testing.T) {
 	votes := func(line string) func(*fixture) { return func(r *fixture) { r.votes(line) } }
 	for _, tt := range []struct {
 		why, table string
@@ -276,7 +276,7 @@ func TestVoteRequestIsRepeatedWhileNeighboursDisagree(t *testing.T) {
 }
 
 // A peer that is out of rotation waits longer before it acts on two accusations.
-func TestPeerOutOfRotationDelaysVerdicts(t *testing.T) {
+func TestPeerOutOfRotationWaitsLongerBeforeSuspectingOthers(t *testing.T) {
 	r := newFixture(t, 7)
 	r.leaveRotation()
 	r.votes("ss....")
@@ -291,7 +291,7 @@ func TestPeerOutOfRotationDelaysVerdicts(t *testing.T) {
 }
 
 // A suspect is declared failed after suspectTimeout, even without a verdict from SWIM.
-func TestSuspectIsDeclaredFailedAfterTimeoutWithoutSWIMVerdict(t *testing.T) {
+func TestSuspectIsDeclaredFailedAfterTimeoutWithoutSWIMReport(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("ssss..")
 	began := r.now

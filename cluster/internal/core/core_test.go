@@ -7,7 +7,7 @@ import (
 )
 
 // A new peer is alive with incarnation 1 and metadata version 1, and knows only itself.
-func TestNew(t *testing.T) {
+func TestNewPeerIsAliveAndKnowsOnlyItself(t *testing.T) {
 	c := New(Config{Self: Record{ID: 5, Name: "a", Addr: recOf(0).Addr}, Body: []byte("tags")}, time.Second)
 	if rec, ok := c.Lookup(5); !ok || formatRec(&rec) != "1 alive" || rec.MetaVersion != 1 {
 		t.Errorf("Lookup(self) = %+v, %v, want alive with incarnation 1 and MetaVersion 1", rec, ok)
@@ -37,7 +37,7 @@ func TestStatsCountMembersAndNeighbours(t *testing.T) {
 // The initial sync is done when a peer has a table and the tags of every member in rotation. After
 // the first table, it waits up to maxMetadataWait for missing tags and newestMetadataWait for newer
 // ones.
-func TestInitialSyncDone(t *testing.T) {
+func TestInitialSyncDoneOnceTableArrivesAndTagsArriveOrTimeOut(t *testing.T) {
 	table := Table{From: recOf(1).ID, Records: append(tableOf(2), failedRecs(1)...)}
 	tags := Metadata{Peer: recOf(1).ID, Version: 1}
 	newer := MetadataVersion{Peer: recOf(1).ID, Version: 2}
@@ -122,7 +122,7 @@ func TestMetadataIsSentToAliveAndSuspectMembers(t *testing.T) {
 }
 
 // Jitter covers its whole range, so that peers do not act in lockstep.
-func TestJitter(t *testing.T) {
+func TestJitterVariesDurationByUpTo25Percent(t *testing.T) {
 	g := rng(1)
 	var got []time.Duration
 	for range 200 {

@@ -511,7 +511,7 @@ func TestZeroTimestampDoesNotCountAsRecentHeartbeat(t *testing.T) {
 
 // A member that took itself out of rotation is not declared failed until dampedSuspectTimeout after
 // its last heartbeat.
-func TestHeartbeatDelaysFailure(t *testing.T) {
+func TestSuspectWithRecentHeartbeatIsNotDeclaredFailed(t *testing.T) {
 	r := newFixture(t, 4)
 	r.receiveOwnNews("1 suspect lossy", r.subject.ID)
 	r.now += dampedSuspectTimeout
@@ -537,7 +537,7 @@ func TestUnreachablePeerRecoversOnlyAfterInboundConnection(t *testing.T) {
 }
 
 // Delays count as packet loss only on a working stream.
-func TestDelaysCountAsLossOnlyOnWorkingStreams(t *testing.T) {
+func TestHeartbeatDelaysCountAsPacketLossOnlyOnWorkingStreams(t *testing.T) {
 	const late = BeatEvery + 2*echoDelayedAfter
 	for _, tt := range []struct {
 		why          string

@@ -119,7 +119,7 @@ func verdict(s State, why Cause) string { return strings.TrimSpace(fmt.Sprint(s,
 
 // Each row gives the partners' votes on a member, a wait, and the expected verdict. This peer's
 // vote comes first (. no vote, h hears, s silent, n no route, r refuses).
-func TestVotesProduceExpectedVerdict(t *testing.T) {
+func TestVotesDecideWhetherMemberIsAliveSuspectOrFailed(t *testing.T) {
 	for _, tt := range []struct {
 		why, votes string
 		wait       time.Duration
@@ -247,7 +247,7 @@ func TestOldestVoteIsEvictedAtTheLimit(t *testing.T) {
 
 // A vote for a different incarnation does not undo a verdict. The voter is sent the local record,
 // so that whichever side is behind can catch up.
-func TestVoteForOtherIncarnationKeepsVerdict(t *testing.T) {
+func TestVoteForOtherIncarnationLeavesMemberSuspect(t *testing.T) {
 	for _, incarnation := range []uint64{1, 3} {
 		r := newFixture(t, 7)
 		rec := r.table.export(r.subject)
@@ -267,7 +267,7 @@ func TestVoteForOtherIncarnationKeepsVerdict(t *testing.T) {
 }
 
 // A member that requests votes on a failed member is sent the verdict that it missed.
-func TestVoteRequestOnFailedMemberReturnsVerdict(t *testing.T) {
+func TestVoteRequestOnFailedMemberGetsFailedRecordInReply(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rrrr..")
 	for _, ask := range []bool{true, false} {
@@ -296,7 +296,7 @@ func newsTo(sends []Send, to, about ID) (rec *Record) {
 
 // When SWIM reports a member as dead, the peer asks that member's partners to vote. It accepts
 // SWIM's verdict only if none of them hears the member.
-func TestSWIMVerdictNeedsNeighbourConfirmation(t *testing.T) {
+func TestSWIMFailureReportNeedsNeighbourConfirmation(t *testing.T) {
 	for _, tt := range []struct {
 		why, votes string
 		level      uint8
@@ -381,7 +381,7 @@ func TestPeerOpposesFailureVoteWhileItReceivesHeartbeats(t *testing.T) {
 
 // A peer does not act on votes about a member that it does not watch, because it hears neither that
 // member nor all of the votes.
-func TestVotesOnUnwatchedMemberCauseNoVerdict(t *testing.T) {
+func TestVotesAgainstUnwatchedMemberLeaveItAlive(t *testing.T) {
 	r := newFixture(t, 40)
 	for _, o := range r.table.ring {
 		if o != r.self && o.watch == nil {
@@ -474,7 +474,7 @@ func TestOwnProcessPauseDoesNotCountAsNeighbourSilence(t *testing.T) {
 
 // A failed member is no longer checked on every tick. When it raises its incarnation, it is alive
 // again and the accusations are dropped.
-func TestFailedMemberIsUnscheduledAndCanRefute(t *testing.T) {
+func TestFailedMemberIsNoLongerCheckedButCanRefuteItsFailure(t *testing.T) {
 	r := newFixture(t, 7)
 	r.votes("rrrr..")
 	if r.subject.State != Failed {
@@ -533,7 +533,7 @@ func TestPeerWithPacketLossNeedsMajorityToSuspectAMember(t *testing.T) {
 }
 
 // A peer that has left neither votes nor decides.
-func TestDepartedPeerNeitherVotesNorDecides(t *testing.T) {
+func TestPeerThatLeftNeitherVotesNorDeclaresMembersFailed(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(Leave{})
 	r.votes("rrrr..")
@@ -544,7 +544,7 @@ func TestDepartedPeerNeitherVotesNorDecides(t *testing.T) {
 
 // SWIM reports a member as dead, and one other partner does not hear it. Each row gives an event
 // halfway through verdictConfirmWait, and the expected record at the end.
-func TestNewEvidenceCanOverrideSWIMVerdict(t *testing.T) {
+func TestNewEvidenceCanOverrideSWIMFailureReport(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
 		then func(r *fixture)
@@ -571,7 +571,7 @@ func TestNewEvidenceCanOverrideSWIMVerdict(t *testing.T) {
 
 // A member's time to refute starts when it becomes suspect. If that time is already up when SWIM
 // reports the member as dead, the member fails as soon as the wait for votes ends.
-func TestSWIMVerdictDoesNotRestartRefuteWait(t *testing.T) {
+func TestSWIMFailureReportGivesSuspectNoExtraTimeToRefute(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveNews(recOf(1).ID, "1 suspect overdue")
 	r.wait(refuteWait)
@@ -585,7 +585,7 @@ func TestSWIMVerdictDoesNotRestartRefuteWait(t *testing.T) {
 
 // While SWIM's verdict is unconfirmed, the peer requests votes every voteRequestRetryEvery. If the
 // peer still hears the member, it also exchanges tables with that member to correct SWIM.
-func TestUnconfirmedSWIMVerdictRepeatsVoteRequest(t *testing.T) {
+func TestUnconfirmedSWIMFailureReportRepeatsVoteRequest(t *testing.T) {
 	for says, exchanges := range map[Evidence]int{Hears: 2, NoEvidence: 0} {
 		r := newFixture(t, 7)
 		r.setOwnEvidence(says)
@@ -640,7 +640,7 @@ func TestExpiredVotesAreRequestedAgain(t *testing.T) {
 }
 
 // If SWIM still considers a member dead after it returns, its partners are asked to vote again.
-func TestSWIMVerdictOnReturnedMemberRequestsVotes(t *testing.T) {
+func TestSWIMFailureReportOnReturnedMemberTriggersVoteRequest(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.receiveNews(recOf(1).ID, "1 failed crashed")
@@ -689,7 +689,7 @@ func TestWatchingMemberAgainRestartsWaitForOpposingVotes(t *testing.T) {
 // SWIM may still consider a member dead after the member has returned. If the member is then
 // accused again, its partners get time to object, even though they were asked about SWIM's verdict
 // earlier.
-func TestStaleSWIMVerdictWaitsForOpposingVotes(t *testing.T) {
+func TestStaleSWIMFailureReportWaitsForOpposingVotes(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(SwimStatus{Peer: r.subject.ID, Dead: true})
 	r.quiet[r.subject.ID] = true

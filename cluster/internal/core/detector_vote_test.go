@@ -114,7 +114,7 @@ func TestReportOfRefusedConnectionIsVerifiedOnlyWhenNeeded(t *testing.T) {
 }
 
 // Once the last vote has expired, the ticks may slow down again.
-func TestExpiredVotesNeedNoTicks(t *testing.T) {
+func TestCoreStopsRequestingTicksOnceVotesExpire(t *testing.T) {
 	r := newFixture(t, 7)
 	r.vote(1, Silent)
 	r.wait(voteTTL - TickEvery)

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestNeedsNewID(t *testing.T) {
+func TestPeerNeedsNewIDAfterIDCollisionOrCounterExhaustion(t *testing.T) {
 	forged := func(change func(*Record)) []Record {
 		rec := recOf(0)
 		change(&rec)
@@ -91,7 +91,7 @@ func TestAddressChangeReplacesInstanceAfterARefutation(t *testing.T) {
 
 // LongerRunningDuplicate finds a live member that has this peer's name and a greater ID, but has
 // been running for longer.
-func TestLongerRunningDuplicate(t *testing.T) {
+func TestLongerRunningDuplicateFindsOlderLiveMemberWithSameName(t *testing.T) {
 	for _, tt := range []struct {
 		why   string
 		id    ID
@@ -126,7 +126,7 @@ func TestLongerRunningDuplicate(t *testing.T) {
 }
 
 // A member's heartbeat count gives an upper bound on its start time.
-func TestStartedAt(t *testing.T) {
+func TestMemberStartTimeIsEstimatedFromHeartbeatCount(t *testing.T) {
 	r := newFixture(t, 3)
 	met := r.now
 	r.wait(time.Second)

@@ -13,10 +13,10 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// TestRandomFaults injects random faults and checks the invariants after each one. Once the cluster
+// TestRandomFaultsKeepInvariantsAndViewsConverge injects random faults and checks the invariants after each one. Once the cluster
 // settles, all views must be identical and correct. A failing run is shrunk and, if it used a
 // custom seed, saved in testdata/found.
-func TestRandomFaults(t *testing.T) {
+func TestRandomFaultsKeepInvariantsAndViewsConverge(t *testing.T) {
 	t.Parallel()
 	slow.WithoutRace(t)
 	steps, seed := steps()
@@ -51,7 +51,7 @@ func saveFailingRun(t *testing.T, seed uint64, broken string, lines []string) {
 	t.Logf("kept as %s: TestSavedFaultRunsKeepInvariants plays it from now on", file)
 }
 
-// TestSavedFaultRunsKeepInvariants replays the runs that TestRandomFaults saved, and checks the same invariants.
+// TestSavedFaultRunsKeepInvariants replays the runs that TestRandomFaultsKeepInvariantsAndViewsConverge saved, and checks the same invariants.
 func TestSavedFaultRunsKeepInvariants(t *testing.T) {
 	files, err := filepath.Glob(foundDir + "/*")
 	must(err)

@@ -81,7 +81,7 @@ func TestDialsToSavedPeerBackOff(t *testing.T) {
 
 // A remembered peer's absence grows only while this peer is running. After ForgetAfter it is
 // forgotten, which is reported once.
-func TestAbsenceOfSavedPeerExcludesLocalDowntime(t *testing.T) {
+func TestOwnDowntimeDoesNotCountTowardForgettingASavedPeer(t *testing.T) {
 	r := newLoneFixture(t)
 	r.step(Remembered{[]RememberedMember{parseRemembered(t, "5 a 9 failed", r.cfg.ForgetAfter-time.Minute)}})
 	r.wait(time.Second)
@@ -105,7 +105,7 @@ func TestAbsenceOfSavedPeerExcludesLocalDowntime(t *testing.T) {
 
 // For its next run, a peer remembers every other visible member and how long that member has been
 // absent.
-func TestMembersToRemember(t *testing.T) {
+func TestVisibleMembersAreSavedForNextRunWithTheirDowntime(t *testing.T) {
 	r := newLoneFixture(t)
 	for _, s := range []string{"2 a 1 failed", "3 a 2 alive", "4 b 3 suspect", "5 c 4 failed", "6 d 5 left", "7 e 6 forgotten"} {
 		rec := parseMember(t, s)

@@ -665,8 +665,8 @@ func commands(lines []string) []string {
 	return slices.DeleteFunc(slices.Clone(lines), func(l string) bool { return l == "" || l[0] == '#' })
 }
 
-// TestScenarios runs each scenario in testdata and checks its output.
-func TestScenarios(t *testing.T) {
+// TestScenariosProduceExpectedOutput runs each scenario in testdata and checks its output.
+func TestScenariosProduceExpectedOutput(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatal("found no scenario files in testdata; Glob error:", err)
@@ -717,8 +717,8 @@ func TestScenarios(t *testing.T) {
 	}
 }
 
-// TestScenarioFigures runs the scenarios with many seeds and prints how long each bar command took.
-func TestScenarioFigures(t *testing.T) {
+// TestScenarioFiguresReportTimingsAcrossManySeeds runs the scenarios with many seeds and prints how long each bar command took.
+func TestScenarioFiguresReportTimingsAcrossManySeeds(t *testing.T) {
 	n, _ := strconv.Atoi(os.Getenv("PEER_SIM_FIGURES"))
 	if n == 0 {
 		t.Skip("by hand: set PEER_SIM_FIGURES")

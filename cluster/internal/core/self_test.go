@@ -82,7 +82,7 @@ func TestPeerRefutesOrAcceptsClaimsAboutItself(t *testing.T) {
 
 // A peer responds to an outdated verdict with its own record, even after leaving. It ignores other
 // records, or two peers that have left would reply to each other forever.
-func TestOutdatedVerdictGetsCurrentRecordInReply(t *testing.T) {
+func TestOutdatedClaimAboutPeerGetsCurrentRecordInReply(t *testing.T) {
 	for _, tt := range []struct{ script, told, want string }{
 		{"out", "1 failed crashed", "2 alive"},
 		{"out", "1 alive", ""},
@@ -174,7 +174,7 @@ func TestFlapDampingDoublesWithEachRepeatOutage(t *testing.T) {
 }
 
 // Verdicts that arrive less than silentAfter apart count as a single outage.
-func TestVerdictsInQuickSuccessionCountAsOneOutage(t *testing.T) {
+func TestFailureReportsInQuickSuccessionCountAsOneOutage(t *testing.T) {
 	for gap, relapse := range map[time.Duration]bool{time.Millisecond: false, time.Second: false, silentAfter: true} {
 		r := newFixture(t, 7)
 		r.receiveClaim("1 failed crashed")
@@ -351,7 +351,7 @@ func TestVoteAgainstOldIncarnationGetsCurrentRecordInReply(t *testing.T) {
 }
 
 // The damping period restarts at each sign of trouble.
-func TestNewFaultRestartsDampingPeriod(t *testing.T) {
+func TestNewFaultRestartsFlapDampingPeriod(t *testing.T) {
 	for _, tt := range []struct {
 		why  string
 		do   func(r *fixture)

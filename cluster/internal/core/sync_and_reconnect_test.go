@@ -63,7 +63,7 @@ func TestTableExchangeAfterAddressChangeIsRetriedUntilSuccess(t *testing.T) {
 }
 
 // After a move, table exchanges back off and skip silent partners.
-func TestExchangeAtNewAddressBacksOff(t *testing.T) {
+func TestTableExchangeRetriesAfterAddressChangeBackOff(t *testing.T) {
 	r := newFixture(t, 7)
 	r.step(Move{ID: r.self.ID + 1<<40, Addr: recOf(99).Addr})
 	silent := r.watches.partners[0].ID
@@ -188,7 +188,7 @@ func TestReconnectDialsAreRateLimited(t *testing.T) {
 
 // If SWIM considers a partner dead although it is heard, the peer exchanges tables with it.
 // Reconnecting to lost members does not starve those exchanges.
-func TestReconnectsDoNotStarveSWIMCorrections(t *testing.T) {
+func TestReconnectsDoNotStarveSyncWithNeighbourWronglyReportedDead(t *testing.T) {
 	for phase := range 5 { // vary the timing relative to the token bucket's refills
 		r := newFixture(t, 3)
 		r.step(Gossip{Records: failedRecs(50)})
@@ -283,7 +283,7 @@ func TestTablesAreExchangedWhenHashesDiffer(t *testing.T) {
 
 // Repeated votes on an unknown member cause only one exchange, even if another member reports a
 // matching hash in between.
-func TestMatchingHashKeepsExchangeRateLimit(t *testing.T) {
+func TestMatchingHashDoesNotResetTableExchangeRateLimit(t *testing.T) {
 	r := newFixture(t, 3)
 	n := 0
 	for range 3 {
@@ -542,7 +542,7 @@ func TestMembersReconnectInDifferentOrders(t *testing.T) {
 
 // Each row gives the table found at the address of the lost member a, and whether it belongs to
 // this cluster. Member b is also lost, c is alive, and d is remembered from an earlier run.
-func TestIsSameCluster(t *testing.T) {
+func TestOwnAndForeignClustersAreToldApartByTheirMemberTables(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members []string

@@ -265,7 +265,7 @@ func TestForgetRemovesOnlyDepartedInstances(t *testing.T) {
 
 // Each row gives the known members, whether the name "a" counts as departed, and the state of
 // instance 5 after Forget. Instances 5 and 9 are remembered from an earlier run.
-func TestForgetCoversSavedAndHiddenInstances(t *testing.T) {
+func TestForgetAlsoAppliesToSavedAndHiddenInstances(t *testing.T) {
 	for _, tt := range []struct {
 		why     string
 		members []string

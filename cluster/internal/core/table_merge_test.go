@@ -48,7 +48,7 @@ func (r *fixture) apply(rec Record) {
 
 // Each row gives the local record, an incoming record, and whether the member is heard. The result
 // is checked immediately and again after verdictConfirmWait.
-func TestMerge(t *testing.T) {
+func TestMergeAppliesDefersOrIgnoresIncomingRecord(t *testing.T) {
 	for _, tt := range []struct {
 		have, got, how string // how: by gossip, in another member's table, or in the member's own
 		heard          bool
@@ -171,7 +171,7 @@ func TestKnownUpdateIsNotRebroadcast(t *testing.T) {
 
 // Verdicts received in a table are not relayed. They need no response either, because the sender
 // receives this peer's table anyway.
-func TestVerdictsInATableAreNotRebroadcast(t *testing.T) {
+func TestFailuresLearnedFromTableExchangeAreNotRebroadcast(t *testing.T) {
 	for _, tt := range []struct {
 		member int
 		rec    string
@@ -191,7 +191,7 @@ func TestVerdictsInATableAreNotRebroadcast(t *testing.T) {
 
 // A newcomer relays the recently joined members in its first table, because other newcomers may
 // have missed them.
-func TestNewcomerRelaysOnlyRecentJoins(t *testing.T) {
+func TestNewMemberRelaysOnlyRecentJoins(t *testing.T) {
 	r := newLoneFixture(t)
 	recs := tableOf(7)
 	for i := range recs {
@@ -212,7 +212,7 @@ func TestNewcomerRelaysOnlyRecentJoins(t *testing.T) {
 
 // After its first table, a peer announces itself to every member in one message and relays no old
 // records. A large cluster is logged once, in a single line.
-func TestNewcomerAnnouncesItselfAfterFirstTable(t *testing.T) {
+func TestNewMemberAnnouncesItselfAfterFirstTableExchange(t *testing.T) {
 	for members, lines := range map[int]int{7: 6, maxDirectClusterSize: maxDirectClusterSize - 1, maxDirectClusterSize + 1: 1} {
 		r := newLoneFixture(t)
 		recs := tableOf(members)
@@ -345,7 +345,7 @@ func TestDepartedMemberAgeCountsFromDeparture(t *testing.T) {
 }
 
 // A record's age counts from its last change of state. A new cause does not reset it.
-func TestNewCauseDoesNotResetRecordAge(t *testing.T) {
+func TestNewFailureCauseDoesNotResetRecordAge(t *testing.T) {
 	r := newFixture(t, 7)
 	r.receiveNews(recOf(1).ID, "1 suspect overdue")
 	r.wait(time.Second)

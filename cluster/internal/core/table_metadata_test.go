@@ -206,7 +206,7 @@ func TestSetMetadataUpdatesViewAndBroadcasts(t *testing.T) {
 
 // A newcomer sends its metadata to every member as soon as it receives its first table, so that
 // they do not have to request it.
-func TestNewcomerSendsItsRecord(t *testing.T) {
+func TestNewMemberSendsItsMetadataAfterFirstTableExchange(t *testing.T) {
 	c := New(Config{Self: recOf(0), ForgetAfter: 72 * time.Hour, Seed: 1}, time.Hour)
 	sent := func() (to int) {
 		for _, s := range c.Step(time.Hour, Table{From: recOf(1).ID, Records: tableOf(3)}).Sends {
@@ -250,7 +250,7 @@ func TestMetadataIsRequestedWhenFailedOwnerReturns(t *testing.T) {
 
 // An overlong version string still produces a readable record, and a huge ForgetAfter does not
 // overflow.
-func TestLongVersionAndHugeForgetAfterAreSafe(t *testing.T) {
+func TestLongVersionStringAndHugeRetentionTimeDoNotOverflow(t *testing.T) {
 	self := recOf(0)
 	self.Version = strings.Repeat("v", 2*MaxVersion)
 	c := New(Config{Self: self, ForgetAfter: never}, time.Hour)

@@ -117,7 +117,7 @@ func TestLocalObservationsAdjustShownState(t *testing.T) {
 
 // A member that refuses connections only from this peer is shown as alive again once it stops being
 // a partner. The peer no longer dials it, so the refusal would otherwise never be cleared.
-func TestLocalRefusalIsClearedWhenWatchEnds(t *testing.T) {
+func TestMemberThatRefusesOnlyThisPeerIsShownAliveOnceUnwatched(t *testing.T) {
 	r := newFixture(t, 30)
 	nearer := r.ringMemberAt(1).ID
 	r.receiveOwnNews("1 left", nearer)

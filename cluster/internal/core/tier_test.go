@@ -11,7 +11,7 @@ import (
 // By default the tests take a few seconds. These environment variables extend them:
 //
 //	PEER_TEST_TIER=long  300 members, random faults for 10,000,000 steps, deeper walks
-//	PEER_SIM_STEPS=5e6   the total number of inputs in TestRandomFaults
+//	PEER_SIM_STEPS=5e6   the total number of inputs in TestRandomFaultsKeepInvariantsAndViewsConverge
 //	PEER_SIM_SEED=42     the first seed of the random faults and of the figures
 //	PEER_WALK=7          how many steps deep each walk goes
 //	PEER_SIM_FIGURES=20  runs each scenario with 20 seeds and prints timings
@@ -22,7 +22,7 @@ import (
 // checker and the large simulations are skipped under -race.
 func long() bool { return slow.LongEnabled() }
 
-// steps returns the number of inputs and the first seed for TestRandomFaults.
+// steps returns the number of inputs and the first seed for TestRandomFaultsKeepInvariantsAndViewsConverge.
 func steps() (n, seed uint64) {
 	switch {
 	case long():

@@ -50,7 +50,7 @@ func frames() []struct {
 	}
 }
 
-func TestGoldenFrames(t *testing.T) {
+func TestGoldenFramesMatchEncodedFrames(t *testing.T) {
 	const path = "testdata/wire.golden"
 	var got strings.Builder
 	for _, f := range frames() {
@@ -226,7 +226,7 @@ func TestOversizedIncarnationOrVersionIsRejected(t *testing.T) {
 
 // Gossip frames from one sender are concatenated if they fit. The result uses a new buffer, because
 // the first frame may also be sent to other members.
-func TestConcatGossip(t *testing.T) {
+func TestConcatGossipJoinsFramesOfOneSenderWithinSizeLimit(t *testing.T) {
 	recs := tableOf(3)
 	a := AppendRecords(make([]byte, 0, 512), FrameGossip, 1, recs[:1])
 	b := AppendRecords(nil, FrameGossip, 1, recs[1:])

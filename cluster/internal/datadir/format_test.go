@@ -91,7 +91,7 @@ func TestFormatReadsANewerVersion(t *testing.T) {
 	}
 }
 
-func TestLimitPeers(t *testing.T) {
+func TestLimitPeersDropsLongestAbsentPeersFirst(t *testing.T) {
 	var peers []Peer
 	add := func(n int, absent func(i int) time.Duration) {
 		for i := range n {

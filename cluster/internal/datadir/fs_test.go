@@ -62,7 +62,7 @@ func TestDiskErrorsMatchErrNotExist(t *testing.T) {
 	}
 }
 
-func TestDiskMkdirAll(t *testing.T) {
+func TestDiskMkdirAllCreatesDirectoryWithMode0700(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "a", "b")
 	for range 2 {
 		if err := Disk().MkdirAll(dir); err != nil {

@@ -110,7 +110,7 @@ func TestJoinedSeedIsRecheckedOnlyWhenNeeded(t *testing.T) {
 
 // A seed name resolves to two addresses. The first is this peer itself, and the second fails with
 // err. Each row gives the error that should be reported.
-func TestErrorsToReportWhenSeedResolvesToSelf(t *testing.T) {
+func TestSeedThatAlsoResolvesToSelfReportsOnlyTheRelevantError(t *testing.T) {
 	for _, tt := range []struct {
 		second    string
 		err, want error

@@ -33,7 +33,7 @@ func keyFile(t testing.TB, content string, mode os.FileMode) string {
 	return path
 }
 
-func TestReadFile(t *testing.T) {
+func TestReadFileReturnsDistinctKeysInOrder(t *testing.T) {
 	a := keyLine(t, 32, 'a')
 	b := keyLine(t, 16, 'b')
 	c := keyLine(t, 24, 'c')
@@ -133,7 +133,7 @@ func TestGenerateReturnsRandom32ByteKey(t *testing.T) {
 	}
 }
 
-func TestFingerprint(t *testing.T) {
+func TestFingerprintIsStableAndDiffersBetweenKeys(t *testing.T) {
 	a := bytes.Repeat([]byte{1}, 32)
 	b := bytes.Repeat([]byte{2}, 32)
 	// Operators compare fingerprints across versions, so this value must not change.

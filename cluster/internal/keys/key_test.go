@@ -18,7 +18,7 @@ func key(t testing.TB, fill byte) *Key {
 	return k
 }
 
-func TestSeal(t *testing.T) {
+func TestSealedMessageDecryptsOnlyIntactWithSameKeyAndLabel(t *testing.T) {
 	for _, size := range []int{16, 24, 32} {
 		k, err := newKey(bytes.Repeat([]byte{1}, size))
 		if err != nil {

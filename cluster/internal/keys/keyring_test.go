@@ -315,7 +315,7 @@ func TestInterruptedRotateIsRolledBack(t *testing.T) {
 }
 
 // A rotation that one member refuses is rolled back even if it is then interrupted.
-func TestRefusedRotateRollsBackDespiteInterrupt(t *testing.T) {
+func TestRotationRejectedByAMemberRollsBackEvenIfInterrupted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newFakeCluster(t, "abc", 1)
 		p.dead = "c"

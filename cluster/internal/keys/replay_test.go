@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/testcluster/seeds"
 )
 
-func TestRecordIfNewRejectsReplays(t *testing.T) {
+func TestReplayedNoncesAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ring := func() *Keyring {
 			r, err := New(Config{Keys: [][]byte{bytes.Repeat([]byte{1}, 32)}})

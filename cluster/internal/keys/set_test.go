@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestKeySet(t *testing.T) {
+func TestKeySetTracksPrimaryAndExpiringKeys(t *testing.T) {
 	now := time.Now()
 	draw := func(s *keySet) string {
 		var out []string

@@ -179,7 +179,7 @@ func validDatagrams() [][]byte {
 	}
 }
 
-func TestCheckPacket(t *testing.T) {
+func TestCheckPacketRejectsOnlyMalformedPackets(t *testing.T) {
 	for _, b := range validDatagrams() {
 		if err := checkPacket(b); err != nil {
 			t.Errorf("checkPacket(%x) = %v, want nil", b, err)

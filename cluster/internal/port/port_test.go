@@ -239,7 +239,7 @@ func TestMessagesArriveOnlyWithCompatibleKeys(t *testing.T) {
 }
 
 // Send encrypts a frame with the given key, and it arrives as one memberlist user message.
-func TestSend(t *testing.T) {
+func TestSendDeliversFrameAsOneUserMessage(t *testing.T) {
 	key := newAES(t, '1')
 	to := openTestPort(t, func(c *Config) { c.Keys = aesKeys{keys: []*aesKey{newAES(t, '2'), key}} })
 	from := openTestPort(t, nil)
@@ -326,7 +326,7 @@ func TestEachJoinAttemptExplainsItsOwnError(t *testing.T) {
 	}
 }
 
-func TestUserState(t *testing.T) {
+func TestUserStateIsExtractedOnlyFromValidPushPullMessages(t *testing.T) {
 	if got := userState(labelled(append(encodeMessage(msgPushPull, stateHeader{0, 3, true}), "abc"...))); string(got) != "abc" {
 		t.Errorf("userState() = %q, want \"abc\"", got)
 	}

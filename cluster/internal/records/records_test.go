@@ -125,7 +125,7 @@ func TestRequestQueueIsBoundedAndDeduplicated(t *testing.T) {
 
 // A small record is announced in full, and a large one as a version with a patch. Both use frames
 // that v0.3.0 can parse.
-func TestAnnouncementFrame(t *testing.T) {
+func TestAnnouncementFrameCarriesSmallRecordInFullAndLargeOneAsPatch(t *testing.T) {
 	if frame := AnnouncementFrame(fakeTable{number: 5, body: noise(maxDatagramBody)}, owner); frame[0] != wire.FrameRecord {
 		t.Errorf("a small record is announced as %.20q, want a FrameRecord", frame)
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/text"
 )
 
-func TestSafe(t *testing.T) {
+func TestSafeReplacesUnprintableCharactersAndTruncates(t *testing.T) {
 	for in, want := range map[string]string{
 		"":                       "",
 		"größe 5":                "größe 5",

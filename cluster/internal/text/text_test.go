@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/text"
 )
 
-func TestQuote(t *testing.T) {
+func TestQuoteEscapesAndTruncatesTo40Bytes(t *testing.T) {
 	for _, tt := range []struct{ in, want string }{
 		{"", `""`},
 		{"a\nb", `"a\nb"`},
@@ -22,7 +22,7 @@ func TestQuote(t *testing.T) {
 	}
 }
 
-func TestAbbreviate(t *testing.T) {
+func TestAbbreviateCollapsesWhitespaceAndTruncates(t *testing.T) {
 	for _, tt := range []struct {
 		in   string
 		n    int
@@ -40,7 +40,7 @@ func TestAbbreviate(t *testing.T) {
 	}
 }
 
-func TestUnprintable(t *testing.T) {
+func TestUnprintableReturnsIndexOfFirstUnprintableCharacter(t *testing.T) {
 	for in, want := range map[string]int{"": -1, "größe": -1, "a b": -1, "a\x1b": 1, "a\xff": 1, "é\u202e": 2, "\ufffd": -1} {
 		if got := text.Unprintable(in); got != want {
 			t.Errorf("Unprintable(%q) = %d, want %d", in, got, want)

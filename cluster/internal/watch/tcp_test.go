@@ -78,7 +78,7 @@ func (p *peer) awaitEchoes(dst []watch.Link) []watch.Link {
 	}
 }
 
-func TestStreamLifecycleOnLoopback(t *testing.T) {
+func TestLoopbackStreamOpensCarriesHeartbeatsAndReportsBreak(t *testing.T) {
 	ps := onLoopback(t, true, 1, 2)
 	a := ps[0]
 	b := ps[1]

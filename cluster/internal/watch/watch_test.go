@@ -211,7 +211,7 @@ func TestHeartbeatsArriveAtBothEndsOfStream(t *testing.T) {
 	})
 }
 
-func TestEchoWaitGrowsDuringOutageAndResets(t *testing.T) {
+func TestWaitForHeartbeatEchoGrowsDuringOutageAndThenResets(t *testing.T) {
 	inWorld(t, func(w *world) {
 		a, b := w.pair()
 		beat(3*time.Second, a)

@@ -115,7 +115,7 @@ func TestEveryByteIsSigned(t *testing.T) {
 	}
 }
 
-func TestCommonVersion(t *testing.T) {
+func TestCommonVersionIsHighestVersionInBothRanges(t *testing.T) {
 	for _, tt := range []struct {
 		a, b [2]byte
 		want byte

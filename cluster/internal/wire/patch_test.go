@@ -48,7 +48,7 @@ func TestPatchIsAsSmallAsItsChange(t *testing.T) {
 }
 
 // Future versions must still be able to parse and apply this patch.
-func TestGoldenPatch(t *testing.T) {
+func TestGoldenPatchStillParsesAndApplies(t *testing.T) {
 	frame, _ := hex.DecodeString("410000000000000002ac021819fc214f037321530018210a637269746963616c227d0000")
 	n, patch, err := ParseRecordVersion(frame[1:])
 	if n != (core.MetadataVersion{Peer: 2, Version: 300}) || err != nil {

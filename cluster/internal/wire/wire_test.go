@@ -77,7 +77,7 @@ func TestParseMetaHandlesEveryVersionRange(t *testing.T) {
 	}
 }
 
-func TestBeatsRoundTrip(t *testing.T) {
+func TestHeartbeatsRoundTrip(t *testing.T) {
 	in := []core.Beat{{Peer: 1, Count: 1}, {Peer: math.MaxUint64, Count: MaxCount, Age: 200 * time.Millisecond}, {Peer: core.ID(p1), Count: 5, Age: time.Hour}}
 	got, err := ParseBeats(AppendBeats(nil, in, 0))
 	if !slices.Equal(got, in) || err != nil {
@@ -168,7 +168,7 @@ func TestLoadsRoundTripInAck(t *testing.T) {
 	}
 }
 
-func TestCutFrame(t *testing.T) {
+func TestCutFrameSplitsFramesAndRejectsInvalidLengths(t *testing.T) {
 	frames := [][]byte{RecordFrame(core.ID(p1), 1, []byte("{}")), {FrameBeats}, bytes.Repeat([]byte{'x'}, 300)}
 	var b []byte
 	for _, f := range frames {

@@ -144,7 +144,7 @@ func TestAgentOutageIsReportedOnce(t *testing.T) {
 	}
 }
 
-func TestClaimIsWithdrawnBeforeStopOrRestart(t *testing.T) {
+func TestShardOwnershipIsWithdrawnBeforeWorkerStopsOrRestarts(t *testing.T) {
 	view := func(owned ...api.Owned) api.Election {
 		return api.Election{Node: "a", Candidates: []api.Candidate{{ID: "1", Node: "a", Shards: 1, State: new(api.CandidateState), Owned: owned}}}
 	}
@@ -178,7 +178,7 @@ func TestClaimIsWithdrawnBeforeStopOrRestart(t *testing.T) {
 
 // As hosts join and leave at random, the assignment balances the shards in the fewest moves and
 // stays stable while they move.
-func TestAssignByAge(t *testing.T) {
+func TestAssignByAgeBalancesShardsInFewestMoves(t *testing.T) {
 	for _, shards := range []int{1, 3, 12, 64} {
 		rng := rand.New(rand.NewPCG(uint64(shards), 0))
 		var candidates []api.Candidate
