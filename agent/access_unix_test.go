@@ -138,7 +138,7 @@ func TestRefusedTCPRequestIsRetriedOnTheSocket(t *testing.T) {
 	defer wrong.Close()
 	err = wrong.Forget(t.Context(), "x")
 	if got := kindOf(err); got != "403 not-allowed" || !strings.Contains(err.(*api.Problem).Fix, a.Socket()) || !strings.Contains(err.(*api.Problem).Fix, "token") {
-		t.Errorf("Forget with another agent's socket = %v, want a 403 whose fix names the socket and the token", err)
+		t.Errorf("Forget by a client configured with another agent's socket = %v, want a 403 whose suggested fix names this agent's socket and the token", err)
 	}
 }
 

@@ -101,7 +101,7 @@ func threeAgents(t *testing.T, host string) {
 		seen[n.Peers[0].Name]++
 	}
 	if seen["a"] != 3 || seen["b"] != 3 || seen["c"] != 3 {
-		t.Errorf("picks in 9 calls of Next = %v, want 3 for each member", seen)
+		t.Errorf("selections per member in 9 calls of Next = %v, want 3 for each member", seen)
 	}
 	n, err := ca.Next(t.Context(), api.NextQuery{Count: 5, Exclude: []string{"b"}})
 	if err != nil || len(n.Peers) != 2 {

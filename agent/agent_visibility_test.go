@@ -84,7 +84,7 @@ func TestEveryWriteIsVisibleToTheNextRead(t *testing.T) {
 		{"Leave", func() error { return c.Leave(ctx) }, func() any { ready, _ := a.Ready(); return ready }, false},
 	} {
 		if err := step.change(); err != nil {
-			t.Fatalf("%s: %v", step.name, err)
+			t.Fatalf("the write %s failed: %v", step.name, err)
 		}
 		if got := step.read(); got != step.want {
 			t.Errorf("read after %s = %v, want %v", step.name, got, step.want)

@@ -25,10 +25,10 @@ func TestUsersMayRegisterOnlyReadOnlyChecks(t *testing.T) {
 		c.check.HTTP = "https://" + a.HTTPAddr()
 		r := api.Registration{Port: 1, Check: &api.ServiceCheck{TTLMS: 60_000}, Checks: []api.ServiceCheck{c.check}}
 		if got := kindOf(user.Register(t.Context(), "users", r)); got != c.want {
-			t.Errorf("a user registers %+v: got %s, want %s", c.check, got, c.want)
+			t.Errorf("Register by a non-operator with the check %+v = %s, want %s", c.check, got, c.want)
 		}
 		if err := operatorClient(t, a).Register(t.Context(), "operators", r); err != nil {
-			t.Errorf("an operator registers %+v: %v, want no error", c.check, err)
+			t.Errorf("Register by an operator with the check %+v failed: %v", c.check, err)
 		}
 	}
 }

@@ -35,7 +35,7 @@ func TestConsulListsSummaryAndNumberedChecks(t *testing.T) {
 		_, _, body := consulGet(t, a, "agent/checks", nil)
 		var checks map[string]struct{ Status string }
 		if err := json.Unmarshal([]byte(body), &checks); err != nil {
-			t.Fatalf("decode agent/checks: %v: %s", err, body)
+			t.Fatalf("decoding the agent/checks response failed: %v; body: %s", err, body)
 		}
 		got := map[string]string{}
 		for id, c := range checks {

@@ -59,7 +59,7 @@ func TestConsulAPIServesServicesOfAllMembers(t *testing.T) {
 	})
 	_, index, body := consulGet(t, a, passing, nil)
 	if strings.Contains(body, `"Node":"b"`) || !strings.Contains(body, `"Node":"a","Address":"127.0.0.1"`) {
-		t.Errorf("passing instances before b's first heartbeat = %s, want only a", body)
+		t.Errorf(`passing instances before node b's first heartbeat = %s, want only the instance on node "a"`, body)
 	}
 	type reply struct{ index, body string }
 	waiting := make(chan reply, 1)
@@ -286,7 +286,7 @@ func TestConsulWritesEnforceAccessAndOwnership(t *testing.T) {
 		{"service/register", strings.Repeat(" ", 65<<10), "413 "},
 	} {
 		if got := consulPut(t, a, tt.path, tt.body); !strings.HasPrefix(got, tt.want) {
-			t.Errorf("%s: got %s, want %s", tt.path, got, tt.want)
+			t.Errorf("PUT %s: response = %s, want the prefix %s", tt.path, got, tt.want)
 		}
 	}
 	if _, _, body := consulGet(t, a, "agent/checks", nil); strings.Count(body, `"CheckID"`) != 3 || !strings.Contains(body, `"Notes":"by an operator"`) {
@@ -345,7 +345,7 @@ func TestConsulRegistrationSurvivesARestart(t *testing.T) {
 		`"Name":"Service Maintenance Mode","Status":"critical","Notes":"deploy"`,
 	} {
 		if !strings.Contains(got, want) {
-			t.Errorf("after a restart: got %s, want %s", got, want)
+			t.Errorf("Consul API response after an agent restart = %s, want it to contain %s", got, want)
 		}
 	}
 }

@@ -22,7 +22,7 @@ func wantKind(t *testing.T, what string, err error, kind api.Kind) {
 	p, ok := errors.AsType[*api.Problem](err)
 	wrongKind := err != nil && (!ok || p.Kind() != kind)
 	if (err == nil) != (kind == "") || wrongKind {
-		t.Fatalf("%s: got %v, want the problem %q", what, err, kind)
+		t.Fatalf("%s: error = %v, want an *api.Problem of kind %q (empty means no error)", what, err, kind)
 	}
 }
 
@@ -66,7 +66,7 @@ func TestDeprecatedMemberMethodsStillWork(t *testing.T) {
 	a := keyed("a")
 	b := keyed("b")
 	if a.Name() != "a" || a.Live() != nil {
-		t.Errorf("Name() = %q, Live() = %v; want a and nil", a.Name(), a.Live())
+		t.Errorf(`Name() = %q, Live() = %v; want the name "a" and no error`, a.Name(), a.Live())
 	}
 
 	rotated, err := a.ChangeKeyring(ctx, api.KeyringRequest{Op: api.KeyringInstall, Key: "ZmVkY2JhOTg3NjU0MzIxMGZlZGNiYTk4NzY1NDMyMTA="})
@@ -129,7 +129,7 @@ func TestDeprecatedServiceMethodsStillWork(t *testing.T) {
 	} {
 		wantKind(t, step.name, step.do(), step.kind)
 		if next, err := a.Next(api.NextQuery{Service: "web"}); (err == nil) != step.selected {
-			t.Errorf("Next after %s = %+v, %v; want success: %v", step.name, next, err, step.selected)
+			t.Errorf("Next after %s = %+v, %v; want (err == nil) = %v", step.name, next, err, step.selected)
 		}
 	}
 
@@ -142,7 +142,7 @@ func TestDeprecatedServiceMethodsStillWork(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "db", Port: 5432}}
 	})
 	if got := lone.Services().Services; len(got) != 1 || got[0].Name != "db" {
-		t.Errorf("Services before the join = %+v, want only db", got)
+		t.Errorf(`Services before the join = %+v, want only the service "db"`, got)
 	}
 }
 
@@ -170,7 +170,7 @@ func TestDeprecatedLockMethodsStillWork(t *testing.T) {
 	}()
 	held := <-events
 	if all, err := a.Locks(ctx); err != nil || len(all.Locks) != 2 {
-		t.Errorf("Locks = %+v, %v; want the locks x and y", all, err)
+		t.Errorf(`Locks = %+v, %v; want the locks "x" and "y"`, all, err)
 	}
 	testenv.Eventually(t, "the agent subscribes to Redis", func() bool { return redis.Listeners() == 1 })
 	if r, err := a.ForceReleaseLock(ctx, "y"); err != nil || r.Fence != held.Fence {

@@ -65,7 +65,7 @@ func findProgram(name string) string {
 func mustRun(t *testing.T, name string, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(findProgram(name), args...).CombinedOutput(); err != nil {
-		t.Fatalf("%s %q: %v: %s", name, args, err, out)
+		t.Fatalf("running %s %q failed: %v; output: %s", name, args, err, out)
 	}
 }
 
@@ -148,7 +148,7 @@ func checkResolution(t *testing.T, a *agent.Agent) {
 		"a.rack1.node.peer": "127.0.0.1", "six.service.peer": "fd00::6", "files.example.net": "192.0.2.9",
 	} {
 		if got := getent("hosts", name); !slices.Contains(got, want) {
-			t.Errorf("%s: got %q, want %s", name, got, want)
+			t.Errorf("getent hosts %s = %q, want the address %s", name, got, want)
 		}
 	}
 	for name, want := range map[string]uint16{
@@ -156,7 +156,7 @@ func checkResolution(t *testing.T, a *agent.Agent) {
 	} {
 		m, _, err := (&mdns.Client{Timeout: 20 * time.Second}).Exchange(new(mdns.Msg).SetQuestion(name, mdns.TypeSRV), "127.0.0.1:53")
 		if err != nil || len(m.Answer) != 1 || !strings.Contains(m.Answer[0].String(), fmt.Sprint(" 256 ", want, " ")) {
-			t.Errorf("%s SRV: got %v, %v, want port %d", name, m, err, want)
+			t.Errorf("SRV query for %s = %v, %v; want 1 record with port %d", name, m, err, want)
 		}
 	}
 	// Nothing is cached, not even NXDOMAIN responses.
@@ -213,7 +213,7 @@ func TestDNSNamesResolveThroughDnsmasq(t *testing.T) {
 	}
 	m, _, err := (&mdns.Client{Timeout: 20 * time.Second}).Exchange(new(mdns.Msg).SetQuestion("many.service.peer.", mdns.TypeA), "127.0.0.1:53")
 	if err != nil || len(m.Answer) != 1 || m.Truncated {
-		t.Errorf("without EDNS and TCP: got %v, %v; want 1 record, not truncated", m, err)
+		t.Errorf("A query over UDP without EDNS = %v, %v; want 1 record and no truncation", m, err)
 	}
 }
 

@@ -70,7 +70,7 @@ func TestDNSResolvesServicesOfAllMembers(t *testing.T) {
 		"web.service.peer.peer.":   "NXDOMAIN",
 	} {
 		if s := ask(query, mdns.TypeSRV); s != want {
-			t.Errorf("%s: got %s, want %s", query, s, want)
+			t.Errorf("SRV query for %s = %s, want %s", query, s, want)
 		}
 	}
 	raw, err := client(t, a).Raw(t.Context(), "GET", "/metrics", nil, nil)

@@ -22,7 +22,7 @@ func TestDoctorFindsTakenDNSPort(t *testing.T) {
 	defer l.Close()
 	d := agent.Diagnose(t.Context(), agent.Sources{Environ: []string{"PEER_DNS_ADDR=" + l.Addr().String()}})
 	if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Code == "port" && strings.HasPrefix(f.Text, "dns.addr: ") }) {
-		t.Errorf("%s is taken over TCP: got %+v, want a port finding for dns.addr", l.Addr(), d.Findings)
+		t.Errorf(`Diagnose while TCP address %s is in use: findings = %+v, want a "port" finding for dns.addr`, l.Addr(), d.Findings)
 	}
 }
 
@@ -39,6 +39,6 @@ func TestDoctorExpandsBindTemplateBeforeCheckingPort(t *testing.T) {
 	inUse, _ := errors.AsType[syscall.Errno](err) // its text depends on the system
 	want := "bind: cannot listen on tcp " + l.Addr().String() + ": " + inUse.Error()
 	if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Text == want }) {
-		t.Errorf("findings = %+v, want %q", d.Findings, want)
+		t.Errorf("doctor findings = %+v, want %q", d.Findings, want)
 	}
 }

@@ -32,10 +32,10 @@ func TestDoctorShowsConfigProblemsOnlyToOperators(t *testing.T) {
 		}
 		d, err := c.Doctor(t.Context(), "")
 		if err != nil || len(d.Findings) != want {
-			t.Errorf("%s: got %+v, %v; want %d findings", addr, d.Findings, err, want)
+			t.Errorf("Doctor at %s: findings = %+v, error %v; want %d findings", addr, d.Findings, err, want)
 		}
 		if silent := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return n.About == "settings" }); silent == (want == 1) {
-			t.Errorf("%s: notes %+v, want a settings note only if the finding is hidden", addr, d.Notes)
+			t.Errorf(`Doctor at %s: notes = %+v, want a "settings" note exactly when the config finding is hidden from the caller`, addr, d.Notes)
 		}
 	}
 }
@@ -132,10 +132,10 @@ func TestDoctorReportsEncryptionMismatchOnce(t *testing.T) {
 		got = append(got, strings.Join(f.About, " ")+" "+f.Code+" "+f.Text)
 	}
 	if want := []string{"a misfit the cluster there is encrypted and this peer has no key"}; !slices.Equal(got, want) {
-		t.Errorf("findings:\n%s\nwant:\n%s", strings.Join(got, "\n"), want[0])
+		t.Errorf("doctor findings:\n%s\nwant:\n%s", strings.Join(got, "\n"), want[0])
 	}
 	if text := a.Status(t.Context()).Verdict.Text; !strings.Contains(text, "2 remembered members accepts this agent: the cluster there is encrypted") {
-		t.Errorf("status verdict = %q, want it to say that the previously known members use encryption", text)
+		t.Errorf("health summary in Status = %q, want it to say that the previously known members use encryption", text)
 	}
 }
 
@@ -177,7 +177,7 @@ func TestDoctorBlamesNeitherOfTwoSkewedClocks(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Code == "clock" && strings.HasSuffix(f.Text, "behind that of a") }) {
-		t.Errorf("findings = %+v, want a clock finding relative to a's clock", d.Findings)
+		t.Errorf(`doctor findings = %+v, want a clock skew finding relative to member "a"`, d.Findings)
 	}
 }
 

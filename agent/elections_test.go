@@ -232,7 +232,7 @@ func TestCandidatesObeyOwnershipAndQuotas(t *testing.T) {
 		"more than half of the room":      stand(user, "more", "more", 100),
 	} {
 		if kindOf(err) != "403 not-allowed" {
-			t.Errorf("%s: got %v, want 403 not-allowed", what, err)
+			t.Errorf("forbidden request (%s): error = %v, want 403 not-allowed", what, err)
 		}
 	}
 }

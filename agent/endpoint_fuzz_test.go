@@ -73,12 +73,12 @@ func FuzzBodies(f *testing.F) {
 		}
 		res, err := h.Do(req)
 		if err != nil {
-			t.Fatalf("%s %q: %v", route, body, err)
+			t.Fatalf("request %s with body %q failed: %v", route, body, err)
 		}
 		defer res.Body.Close()
 		line, err := bufio.NewReader(res.Body).ReadBytes('\n')
 		if err != nil && err != io.EOF {
-			t.Fatalf("%s %q: %v", route, body, err)
+			t.Fatalf("reading the response to %s with body %q failed: %v", route, body, err)
 		}
 		return res.StatusCode, line
 	}
@@ -94,7 +94,7 @@ func FuzzBodies(f *testing.F) {
 		if acquire, ok := strings.CutSuffix(route, "/renew"); ok {
 			var l api.Lease
 			if code, answer := send(t, acquire, `{"ttl_ms":60000}`); json.Unmarshal(answer, &l) != nil || l.Lease == "" {
-				t.Fatalf("%s: %d %s, want a lease", acquire, code, answer)
+				t.Fatalf("request %s returned status %d and body %s, want a lease", acquire, code, answer)
 			}
 			body = strings.ReplaceAll(body, "LEASE", l.Lease)
 		}
@@ -102,7 +102,7 @@ func FuzzBodies(f *testing.F) {
 	}
 	for i, r := range routes {
 		if code, answer := try(f, r.route, r.valid); code >= 300 {
-			f.Errorf("the seed for %s is not valid: %d %s", r.route, code, answer)
+			f.Errorf("the fuzz seed for %s returned status %d and body %s, want success", r.route, code, answer)
 		}
 		for _, body := range []string{r.valid, `null`, `[]`, `{"a":`} {
 			f.Add(uint8(i), body)
@@ -121,7 +121,7 @@ func FuzzBodies(f *testing.F) {
 		var p api.Problem
 		serverError := code >= 500 && code != 503
 		if err := json.Unmarshal(answer, &p); err != nil || p.Detail == "" || p.Fix == "" || serverError {
-			t.Errorf("%s %q: %d %s; want a problem with detail and fix, and no 5xx but 503", route, body, code, answer)
+			t.Errorf("request %s with body %q returned status %d and body %s; want an api.Problem with Detail and Fix, and no 5xx status except 503", route, body, code, answer)
 		}
 	})
 }

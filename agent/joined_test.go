@@ -88,7 +88,7 @@ func TestAllInterfacesFailReadsBeforeJoin(t *testing.T) {
 			after[name] = "2"
 		}
 		if got := read(); got != before[name] {
-			t.Errorf("%s before the join: %s, want %s", name, got, before[name])
+			t.Errorf("read through %s before the agent joined = %s, want %s", name, got, before[name])
 		}
 	}
 	b := start(t, func(c *agent.Config) {
@@ -102,7 +102,7 @@ func TestAllInterfacesFailReadsBeforeJoin(t *testing.T) {
 		var first string
 		testenv.Eventually(t, name+" answers", func() bool { first = read(); return first != before[name] })
 		if first != after[name] {
-			t.Errorf("%s after the join: %s, want %s", name, first, after[name])
+			t.Errorf("first read through %s after the agent joined = %s, want %s", name, first, after[name])
 		}
 	}
 	if ok, checks := a.Ready(); !ok {
@@ -124,19 +124,19 @@ func TestStatusIsUnhealthyIfServiceHasNoInstanceInRotation(t *testing.T) {
 	s := a.Status(t.Context())
 	want := "no instance of batch is in rotation"
 	if s.Verdict.OK || s.Verdict.Reasons[0] != want || s.Services.Known != 2 {
-		t.Errorf("verdict %+v, services %+v; want 2 known services and the reason %q", s.Verdict, s.Services, want)
+		t.Errorf("health summary = %+v, services = %+v; want 2 known services and the reason %q", s.Verdict, s.Services, want)
 	}
 	if err := client(t, a).Pass(t.Context(), "batch", api.PassRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	if s := a.Status(t.Context()); !s.Verdict.OK || len(s.Services.Down) != 0 {
-		t.Errorf("after Pass: verdict %+v, services %+v; want OK and none down", s.Verdict, s.Services)
+		t.Errorf("after Pass: health summary = %+v, services = %+v; want OK and no service down", s.Verdict, s.Services)
 	}
 	if err := client(t, a).Drain(t.Context(), "batch", ""); err != nil {
 		t.Fatal(err)
 	}
 	if s := a.Status(t.Context()); !s.Verdict.OK || len(s.Services.Down) != 0 || !strings.Contains(s.Verdict.Text, "every instance of batch is draining") {
-		t.Errorf("after Drain: verdict %+v, services %+v; want OK with a mention of the drain", s.Verdict, s.Services)
+		t.Errorf("after Drain: health summary = %+v, services = %+v; want OK with a mention of the drain", s.Verdict, s.Services)
 	}
 	var p *api.Problem
 	if _, err := client(t, a).Next(t.Context(), api.NextQuery{Service: "nope"}); !errors.As(err, &p) || p.Kind() != api.KindNoMatch {

@@ -115,7 +115,7 @@ func TestKilledAgentLeavesLocksHeldUntilTheyExpire(t *testing.T) {
 	testenv.Eventually(t, "the killed agent's Redis connections are closed", func() bool { return w.redis.CurrentConnectionCount() == int(w.theirs.Load()) })
 	for _, name := range []string{"lease", "stream"} {
 		if h := w.holder(t, name); h != "a" {
-			t.Errorf("holder of %s after Kill = %q, want a", name, h)
+			t.Errorf(`holder of the lock %s after Kill = %q, want holder "a"`, name, h)
 		}
 	}
 	if n := w.waiters(t, "theirs"); n != 1 {
@@ -140,7 +140,7 @@ func TestStopReleasesLocks(t *testing.T) {
 	w.calls.Wait()
 	for name, want := range map[string]string{"lease": "a", "stream": ""} {
 		if h := w.holder(t, name); h != want {
-			t.Errorf("%s is held by %q after the stop, want %q", name, h, want)
+			t.Errorf("holder of the lock %s after Stop = %q, want %q", name, h, want)
 		}
 	}
 	if n := w.waiters(t, "theirs"); n != 0 {

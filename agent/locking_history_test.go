@@ -64,7 +64,7 @@ func TestRecordRunRequiresOwnLeaseAndIsVisibleOnAllAgents(t *testing.T) {
 	labels := fmt.Sprintf(`{cluster=%q,kind="periodic",name="backup"}`, reading.Status(ctx).Cluster.Label)
 	want := float64(history.Runs[0].Ended.UnixMilli()) / 1000
 	if got := metricValue(t, string(metrics), "peer_run_last_success_timestamp_seconds"+labels); got != want {
-		t.Errorf("last success: got %v, want %v", got, want)
+		t.Errorf("peer_run_last_success_timestamp_seconds = %v, want %v", got, want)
 	}
 	if got := metricValue(t, string(metrics), "peer_run_owner_changes_total"+labels); got != 0 {
 		t.Errorf("peer_run_owner_changes_total = %v, want 0", got)

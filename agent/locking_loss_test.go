@@ -44,7 +44,7 @@ func TestRedisOutageEmitsLockLostEvent(t *testing.T) {
 	lossesAfter := func(name string, want api.EventType) float64 {
 		for e, err := range c.Events(ctx, api.EventID{}) {
 			if err != nil {
-				t.Fatalf("no event %s for %s: %v", want, name, err)
+				t.Fatalf("the event stream failed before a %s event arrived for the lock %s: %v", want, name, err)
 			}
 			if e.Type == want && e.Lock.Name == name {
 				break
@@ -99,6 +99,6 @@ tests:
 		t.Fatal(err)
 	}
 	if out, err := exec.Command(promtool, "test", "rules", file).CombinedOutput(); err != nil {
-		t.Errorf("promtool: %v\n%s", err, out)
+		t.Errorf("promtool test rules failed: %v\n%s", err, out)
 	}
 }

@@ -36,7 +36,7 @@ func TestHolderPIDDefaultsToSocketPeer(t *testing.T) {
 		}
 		lock, err := c.Lock(t.Context(), name)
 		if err != nil || lock.Holder.PID != tt.want {
-			t.Errorf("%s: got %+v, %v; want pid %d", name, lock.Holder, err, tt.want)
+			t.Errorf("holder of the lock %s = %+v, error %v; want PID %d", name, lock.Holder, err, tt.want)
 		}
 	}
 }

@@ -30,7 +30,7 @@ func metricValue(t *testing.T, text, series string) float64 {
 	}
 	v, err := strconv.ParseFloat(m[1], 64)
 	if err != nil {
-		t.Errorf("parse the value of %s: %v", series, err)
+		t.Errorf("parsing the value of the metric %s failed: %v", series, err)
 	}
 	return v
 }
@@ -114,7 +114,7 @@ func TestLocksAppearInStatusEventsAndMetrics(t *testing.T) {
 		`peer_redis_up`:      1,
 	} {
 		if v := metricValue(t, text, series); v != want {
-			t.Errorf("%s is %v, want %v", series, v, want)
+			t.Errorf("metric %s = %v, want %v", series, v, want)
 		}
 	}
 	if v := metricValue(t, text, `peer_lock_renewals_total{result="ok"}`); v < 1 {
@@ -141,7 +141,7 @@ func checkWithPromtool(t *testing.T, text string) {
 	check := exec.Command(promtool, "check", "metrics")
 	check.Stdin = strings.NewReader(text)
 	if out, err := check.CombinedOutput(); err != nil {
-		t.Errorf("promtool check metrics: %v\n%s", err, out)
+		t.Errorf("promtool check metrics failed: %v\n%s", err, out)
 	}
 }
 

@@ -30,6 +30,6 @@ func TestOwnJoinIsTheFirstEvent(t *testing.T) {
 		t.Fatalf("the feed is empty after start: %v", err)
 	}
 	if e := events[0]; e.Seq != 1 || e.Type != api.EventJoined || e.Member.Name != "a" {
-		t.Errorf("the first event is %+v, want the join of a", e)
+		t.Errorf(`the first event is %+v, want the join event of member "a"`, e)
 	}
 }

@@ -79,7 +79,7 @@ func TestWaitForNetworkBlocksUntilConfiguredAddressesExist(t *testing.T) {
 			}
 			tt.edit(&c)
 			if err := c.Validate(); err != nil {
-				t.Errorf("%s: Validate: %v", tt.missing, err)
+				t.Errorf("Validate while %s is missing = %v, want nil", tt.missing, err)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), patience)
 			defer cancel()

@@ -159,7 +159,7 @@ func TestReloadIsAtomic(t *testing.T) {
 			t.Errorf("Reload of %q = %v, want KindBadSettings containing %s", text, err, want)
 		}
 		if tag := a.Members().Members[0].Tags["x"]; tag != "1" || l.GetLevel() != hclog.Info {
-			t.Errorf("%q: after a rejected reload: tag %s, level %s; want 1 and info", text, tag, l.GetLevel())
+			t.Errorf(`after the rejected reload of %q: tag x = %s, log level = %s; want the previous values "1" and "info"`, text, tag, l.GetLevel())
 		}
 		if !slices.Contains(scrapeMetrics(t, a), "peer_config_last_reload_successful 0") || !refused() {
 			t.Error("the metric or the status does not report the failed reload")
@@ -168,7 +168,7 @@ func TestReloadIsAtomic(t *testing.T) {
 	writeFile(t, file, "tags: {x: '3'}\nname: b\nredis: {url: 'redis://h'}\n")
 	out, err := a.Reload(t.Context())
 	if err != nil || fmt.Sprint(out.Applied, out.NeedsRestart) != "[tags] [name redis.url]" || !slices.Contains(out.Unchanged, "bind") {
-		t.Errorf("Reload = %+v, %v; want tags applied, and a restart for name and redis.url", out, err)
+		t.Errorf(`Reload = %+v, %v; want "tags" applied, and a restart required for "name" and "redis.url"`, out, err)
 	}
 	if !slices.Contains(scrapeMetrics(t, a), "peer_config_last_reload_successful 1") || refused() {
 		t.Error("the metric or the status does not report the successful reload")
@@ -255,7 +255,7 @@ func TestOptionalConfigFileMayAppearLater(t *testing.T) {
 	}
 	writeFile(t, src.File, "tags: {y: '2'}\n")
 	if c, err := without.Config.Reload(); err != nil || len(c.Tags) != 2 {
-		t.Errorf("Reload with a new file: tags %v, %v; want x and y", c.Tags, err)
+		t.Errorf(`Reload with a new file: tags = %v, error %v; want the tags "x" and "y"`, c.Tags, err)
 	}
 	if err := os.Remove(src.File); err != nil {
 		t.Fatal(err)
@@ -280,10 +280,10 @@ func TestTemporaryLogLevelExpires(t *testing.T) {
 	dir := t.TempDir()
 	a, l := startFromFile(t, dir, "")
 	if _, err := operatorClient(t, a).SetLogLevel(t.Context(), api.LogLevel{Level: "debug", ForMS: 300}); err != nil || l.GetLevel() != hclog.Debug {
-		t.Errorf("after SetLogLevel: level %s, %v; want debug", l.GetLevel(), err)
+		t.Errorf(`after SetLogLevel: log level = %s, error %v; want level "debug"`, l.GetLevel(), err)
 	}
 	if _, err := a.Reload(t.Context()); err != nil || l.GetLevel() != hclog.Debug {
-		t.Errorf("after a reload during the override: level %s, %v; want debug", l.GetLevel(), err)
+		t.Errorf(`after a reload during the temporary override: log level = %s, error %v; want level "debug"`, l.GetLevel(), err)
 	}
 	testenv.Eventually(t, "the log level returns to info", func() bool { return l.GetLevel() == hclog.Info })
 	logs, err := operatorClient(t, a).Logs(t.Context(), api.LogsQuery{})
@@ -296,7 +296,7 @@ func TestTemporaryLogLevelExpires(t *testing.T) {
 	}
 	writeFile(t, filepath.Join(dir, "conf.d", "2.yaml"), "log: {level: warn}\n")
 	if r, err := a.Reload(t.Context()); err != nil || fmt.Sprint(r.Applied) != "[log.level]" || l.GetLevel() != hclog.Warn {
-		t.Errorf("after a reload with another level: applied %v, level %s, %v; want [log.level] and warn", r.Applied, l.GetLevel(), err)
+		t.Errorf(`Reload with another log level: applied %v, level %s, error %v; want [log.level] applied and level "warn"`, r.Applied, l.GetLevel(), err)
 	}
 }
 
@@ -313,7 +313,7 @@ func TestSettingsIncludeRuntimeChanges(t *testing.T) {
 		}
 		for _, s := range in.Settings {
 			if s.Path == path && (s.Value != value || !strings.HasSuffix(s.From, from)) {
-				t.Errorf("%s is %q from %s, want %q from %s", path, s.Value, s.From, value, from)
+				t.Errorf("setting %s has the value %q from source %s, want %q from source %s", path, s.Value, s.From, value, from)
 			}
 		}
 	}
@@ -331,7 +331,7 @@ func TestSettingsIncludeRuntimeChanges(t *testing.T) {
 	}
 	check("tags", "", "runtime")
 	if b, err := operatorClient(t, a).Raw(t.Context(), "GET", "/v1/config", url.Values{"format": {"yaml"}}, nil); err != nil || !strings.Contains(string(b), "level: error") || !strings.Contains(string(b), "tags: {}") {
-		t.Errorf("GET /v1/config = %s, %v; want level error and no tags", b, err)
+		t.Errorf(`GET /v1/config = %s, %v; want log level "error" and no tags`, b, err)
 	}
 	for _, want := range []string{"[log.level]", "[]"} {
 		r, err := a.Reload(t.Context())
@@ -361,7 +361,7 @@ func TestPprofIsServedOnlyOnSocketIfEnabled(t *testing.T) {
 		}
 		r.Body.Close()
 		if r.Status != want {
-			t.Errorf("pprof %v: %s at the socket, want %s", pprof, r.Status, want)
+			t.Errorf("with pprof enabled = %v: status of a pprof request on the Unix socket = %s, want %s", pprof, r.Status, want)
 		}
 		r, err = http.Get("http://" + a.HTTPAddr() + "/debug/pprof/goroutine?debug=1")
 		if err != nil {
@@ -370,7 +370,7 @@ func TestPprofIsServedOnlyOnSocketIfEnabled(t *testing.T) {
 		body, _ := io.ReadAll(r.Body)
 		r.Body.Close()
 		if r.StatusCode != http.StatusForbidden || !strings.Contains(string(body), string(api.KindNotAllowed)) {
-			t.Errorf("pprof %v: %s over TCP: %s; want 403 not-allowed", pprof, r.Status, body)
+			t.Errorf("with pprof enabled = %v: a pprof request over TCP returned %s and body %s, want 403 not-allowed", pprof, r.Status, body)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func holdWeb(t testing.TB, conn net.Conn, body string) rawHold {
 	hold := rawHold{conn: conn}
 	err = json.NewDecoder(resp.Body).Decode(&hold)
 	if err != nil || hold.Type != "registered" {
-		t.Fatalf("the hold's first line: %+v, %v; want registered", hold, err)
+		t.Fatalf(`first line of the service's /hold stream = %+v, error %v; want Type "registered"`, hold, err)
 	}
 	return hold
 }

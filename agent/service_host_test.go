@@ -59,7 +59,7 @@ func TestRuntimeTagsOverrideConfigAndPersist(t *testing.T) {
 	} {
 		got, err := c.ChangeTags(t.Context(), api.TagsRequest{Set: tt.set, Unset: tt.unset})
 		if err != nil || formatTags(got) != tt.want || !got.Kept {
-			t.Errorf("set %v, unset %v: got %s, %v, want %s", tt.set, tt.unset, formatTags(got), err, tt.want)
+			t.Errorf("ChangeTags(set %v, unset %v) = %s, %v; want the stored tags %s", tt.set, tt.unset, formatTags(got), err, tt.want)
 		}
 	}
 	const shown = "map[rack:r1 zone:y]"
@@ -137,7 +137,7 @@ func TestHostDrainPropagatesAndSurvivesRestart(t *testing.T) {
 		t.Errorf("Next explanation = %+v, %v; want the drain reason", n.Explain, err)
 	}
 	if s, err := ca.Status(ctx); err != nil || !s.Verdict.OK || s.Cluster.Draining != 1 || !strings.Contains(s.Verdict.Text, "b draining (new kernel)") {
-		t.Errorf("verdict = %+v, %v; want OK with b draining", s.Verdict, err)
+		t.Errorf(`health summary = %+v, error %v; want OK with member "b" draining`, s.Verdict, err)
 	}
 	if h, err := cb.Ready(ctx); err != nil || !h.OK {
 		t.Errorf("Ready of the drained agent = %+v, %v; want OK", h, err)
@@ -148,7 +148,7 @@ func TestHostDrainPropagatesAndSurvivesRestart(t *testing.T) {
 	}
 	b = begin()
 	if m, err := client(t, b).Member(ctx, "b"); err != nil || m.Eligible || m.DrainReason != "new kernel" {
-		t.Errorf("b after a restart: %+v, %v; want it still drained with its reason", m, err)
+		t.Errorf(`Member("b") after a restart = %+v, %v; want the member still drained with the reason "new kernel"`, m, err)
 	}
 	testenv.Eventually(t, "a sees b again", func() bool { return sees() == "false 0 new kernel" })
 	if err := client(t, b).Undrain(ctx, ""); err != nil {
@@ -181,7 +181,7 @@ func TestDrainWorksWithAFullDisk(t *testing.T) {
 	disk.fail(syscall.ENOSPC)
 	var d api.Drain
 	if raw, err := c.Raw(ctx, "PUT", "/v1/drain", nil, []byte(`{"draining":false}`)); err != nil || json.Unmarshal(raw, &d) != nil || d.Kept {
-		t.Errorf("undrain on a full disk = %s, %v; want success with kept false", raw, err)
+		t.Errorf(`undrain on a full disk = %s, %v; want success with "kept" false (not stored)`, raw, err)
 	}
 	if m, err := c.Member(ctx, "a"); err != nil || !m.Eligible {
 		t.Errorf("member after the undrain = %+v, %v; want it eligible", m, err)
@@ -213,7 +213,7 @@ func TestDrainWorksWithAFullDisk(t *testing.T) {
 		c.Seams.FS = disk
 	})
 	if m, err := client(t, a).Member(ctx, "a"); err != nil || !m.Draining {
-		t.Errorf("after a restart: %+v, %v, want it drained", m, err)
+		t.Errorf(`Member("a") after a restart = %+v, %v; want Draining true`, m, err)
 	}
 }
 
@@ -255,7 +255,7 @@ func TestHungDiskFailsRegisterButNotDrain(t *testing.T) {
 				}
 			}
 			if m, err := c.Member(t.Context(), "a"); err != nil || m.Eligible == drain {
-				t.Errorf("member eligible = %v, %v; want %v", m.Eligible, err, !drain)
+				t.Errorf(`Member("a").Eligible = %v, error %v; want Eligible = %v`, m.Eligible, err, !drain)
 			}
 			back()
 			testenv.Eventually(t, "the state file is corrected after the disk recovers", func() bool {

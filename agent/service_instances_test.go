@@ -82,7 +82,7 @@ func TestTwoInstancesOnOneHostAreListedSeparately(t *testing.T) {
 		"404 no-such-service": func() error { return ca.Deregister(ctx, "web-3") },
 	} {
 		if got := kindOf(f()); got != strings.TrimSpace(want) {
-			t.Errorf("result of the call = %s, want %s", got, want)
+			t.Errorf("status and error kind of the service API call = %s, want %s", got, want)
 		}
 	}
 	if err := ca.Drain(ctx, "web", ""); err != nil {
@@ -339,7 +339,7 @@ func TestDrainByNameAppliesToLaterInstances(t *testing.T) {
 					err = c.Deregister(ctx, step[1:])
 				}
 				if err != nil {
-					t.Fatalf("%s: %v", step, err)
+					t.Fatalf("step %s failed: %v", step, err)
 				}
 			}
 			if g, err := c.Service(ctx, "web", api.ServicesQuery{}); err != nil || g.Eligible != tt.eligible {

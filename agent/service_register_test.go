@@ -64,7 +64,7 @@ func TestNonDNSServiceNamesAreReported(t *testing.T) {
 		c.Services = []agent.ServiceConfig{{Name: "my shop", Port: 1}, {Name: "db", Port: 2}}
 	})
 	if got, _ := os.ReadFile(log.Name()); strings.Count(string(got), "DNS clients may not find") != 1 || !strings.Contains(string(got), `the service "my shop"`) {
-		t.Errorf("log = %s, want exactly one DNS warning, for my shop", got)
+		t.Errorf(`log = %s, want exactly one DNS warning, for the service "my shop"`, got)
 	}
 	for _, c := range []struct{ name, want string }{
 		{"web", `{}`},

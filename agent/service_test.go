@@ -84,7 +84,7 @@ services:
 		"services:\n- {name: web, port: 1, tags: ['a b'], check: {tcp: 'x:0', fall: 9999}}": "fall 9999",
 	} {
 		if _, err := read(text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s\ngot %v\nwant %s", text, err, want)
+			t.Errorf("reading the config %s\ngot error %v\nwant it to contain %s", text, err, want)
 		}
 	}
 	_, err = read("services:\n- {name: ' a', weight: 0, tags: ['a '], check: {tcp: 'x:0', fall: 9999}}")
@@ -204,7 +204,7 @@ func TestRegistrationIsAtomic(t *testing.T) {
 		},
 	} {
 		if got := kindOf(f()); got != strings.TrimSpace(want) {
-			t.Errorf("result of the call = %s, want %s", got, want)
+			t.Errorf("status and error kind of the service API call = %s, want %s", got, want)
 		}
 		if got := shown(); got != "fixed:1 web:80" || disk.file("services.json") != before {
 			t.Fatalf("after %s: services %s, state file %s; want both unchanged", want, got, disk.file("services.json"))
@@ -282,7 +282,7 @@ func TestUnusableStateFileIsSetAside(t *testing.T) {
 		c.Seams.FS = disk
 	})
 	if doc, err := client(t, a).Services(t.Context(), api.ServicesQuery{}); err != nil || len(doc.Services) != 1 || doc.Services[0].Name != "db" {
-		t.Errorf("services = %+v, want only db", doc.Services)
+		t.Errorf(`services = %+v, want only the service "db"`, doc.Services)
 	}
 	if w := fmt.Sprint(a.Status(t.Context()).Warnings); !strings.Contains(w, "services that were registered at run time are lost: \" web\" (") {
 		t.Errorf("the warnings are %s, want one about the lost service", w)
@@ -323,7 +323,7 @@ func TestNextRespectsHealthFailuresAndWeights(t *testing.T) {
 		return err == nil && len(g.Instances) == 2
 	})
 	if got := turns(6, api.NextQuery{}); got != "map[b:81 live:6]" {
-		t.Errorf("picks before a's first heartbeat = %s, want only b", got)
+		t.Errorf(`Next selections before host a's first heartbeat = %s, want only host "b"`, got)
 	}
 	if err := ca.Pass(ctx, "web", api.PassRequest{Health: "warning", Output: "slow"}); err != nil {
 		t.Fatal(err)
@@ -337,21 +337,21 @@ func TestNextRespectsHealthFailuresAndWeights(t *testing.T) {
 	}
 	health("warning")
 	if got := turns(6, api.NextQuery{}); got != "map[b:81 live:6]" {
-		t.Errorf("picks while a has a warning = %s, want only b", got)
+		t.Errorf(`Next selections while the instance on host "a" has a health warning = %s, want only host "b"`, got)
 	}
 	if got := turns(2, api.NextQuery{Exclude: []string{"b"}}); got != "map[a:80 last_resort:2]" {
-		t.Errorf("picks with b excluded = %s, want a as the last resort", got)
+		t.Errorf(`Next selections with host "b" excluded = %s, want host "a" as the last resort`, got)
 	}
 	if err := ca.Pass(ctx, "web", api.PassRequest{}); err != nil {
 		t.Fatal(err)
 	}
 	health("passing")
 	if got := turns(6, api.NextQuery{Policy: "weighted"}); got != "map[a:80 live:2 b:81 live:4]" {
-		t.Errorf("weighted picks = %s, want 2 for a and 4 for b", got)
+		t.Errorf(`Next selections with the weighted policy = %s, want 2 for host "a" and 4 for host "b"`, got)
 	}
 	x, err := cb.Next(ctx, api.NextQuery{Service: "web", Explain: true, Count: 2, Exclude: []string{"a"}})
 	if err != nil || len(x.Peers) != 1 || len(x.Explain) != 2 || x.Explain[1].Name != "a" || x.Explain[1].Rank != -1 {
-		t.Errorf("Next with Explain = %+v, %v; want 1 peer, and a excluded with rank -1", x, err)
+		t.Errorf(`Next with Explain = %+v, %v; want 1 peer, and the excluded host "a" listed with Rank -1`, x, err)
 	}
 	for {
 		began := time.Now()
@@ -365,14 +365,14 @@ func TestNextRespectsHealthFailuresAndWeights(t *testing.T) {
 		// On a slow machine, the 1 s cool-down may end before the last pick. In that case, try
 		// again: the next cool-down is longer.
 		if time.Since(began) < time.Second {
-			t.Fatalf("picks after a reported failure of a = %s, want only b", got)
+			t.Fatalf(`Next selections after a failure was reported for host "a" = %s, want only host "b"`, got)
 		}
 	}
 	if err := cb.Report(ctx, api.NextReport{Name: "a", Service: "web", OK: true, LatencyMS: 2}); err != nil {
 		t.Fatal(err)
 	}
 	if got := turns(4, api.NextQuery{}); got != "map[a:80 live:2 b:81 live:2]" {
-		t.Errorf("picks after a reported success of a = %s, want 2 each", got)
+		t.Errorf(`Next selections after a success was reported for host "a" = %s, want 2 for each host`, got)
 	}
 	for want, r := range map[string]api.NextReport{
 		"404 no-such-member":  {Name: "z", Service: "web"},
@@ -420,7 +420,7 @@ func TestRegisterFailsBeforeStateFileIsTooLarge(t *testing.T) {
 	again := start(t, inDir)
 	doc, err := client(t, again).Services(t.Context(), api.ServicesQuery{})
 	if err != nil || len(doc.Services) != n || n == 100 {
-		t.Errorf("%d of %d services are there after a restart, %v; want all, and fewer than 100", len(doc.Services), n, err)
+		t.Errorf("Services after a restart lists %d of %d registered services (error %v); want all of them, and the size limit reached before 100 registrations", len(doc.Services), n, err)
 	}
 	if w := again.Status(t.Context()).Warnings; len(w) != 0 {
 		t.Errorf("warnings: %v, want none", w)

@@ -51,7 +51,7 @@ func TestReadConfigForIgnoresUnrelatedErrors(t *testing.T) {
 		}
 		cfg, err := agent.ReadConfigFor(src, "redis", "name", "http.addr")
 		if (err != nil) != counts || cfg.Redis.URL != "redis://r" {
-			t.Errorf("ReadConfigFor(%q) = URL %q, %v; want redis://r, and an error: %v", text, cfg.Redis.URL, err, counts)
+			t.Errorf(`ReadConfigFor(%q): Redis.URL = %q, error %v; want "redis://r" and (err != nil) = %v`, text, cfg.Redis.URL, err, counts)
 		}
 	}
 }

@@ -203,7 +203,7 @@ func TestOneInvalidValueCausesOneError(t *testing.T) {
 		file := writeConfigFiles(t, map[string]string{"peer.yaml": c.text})
 		_, err := agent.Load(agent.Sources{File: file})
 		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "\n") || strings.Count(err.Error(), "http.tls") > 1 {
-			t.Errorf("%s: got\n%v\nwant %s", c.text, err, c.want)
+			t.Errorf("Load of %s: error =\n%v\nwant a single error containing %s", c.text, err, c.want)
 		}
 	}
 }
@@ -330,7 +330,7 @@ func TestLoadPrefersFlagsThenEnvThenFile(t *testing.T) {
 		}
 		got := strings.ReplaceAll(e.Values[i].Text+" "+e.Values[i].From, filepath.Dir(file)+string(filepath.Separator), "")
 		if got != c.want {
-			t.Errorf("%v %v: %s is %q, want %q", c.environ, c.flags, c.path, got, c.want)
+			t.Errorf("Load with the environment %v and flags %v: value and source of %s = %q, want %q", c.environ, c.flags, c.path, got, c.want)
 		}
 	}
 }
@@ -348,7 +348,7 @@ func TestEnvRedisCredentialsOverrideFile(t *testing.T) {
 	} {
 		cfg, err := agent.ReadConfig(agent.Sources{File: file, Environ: strings.Fields(c.environ)})
 		if err != nil || cfg.Redis.Username != c.username || cfg.Redis.PasswordFile != c.passwordFile {
-			t.Errorf("%s: got user %q, password file %q, error %v, want %q, %q", c.environ, cfg.Redis.Username, cfg.Redis.PasswordFile, err, c.username, c.passwordFile)
+			t.Errorf("ReadConfig with the environment %s: Redis user %q, password file %q, error %v; want user %q and password file %q", c.environ, cfg.Redis.Username, cfg.Redis.PasswordFile, err, c.username, c.passwordFile)
 		}
 	}
 }

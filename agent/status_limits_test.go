@@ -28,7 +28,7 @@ func TestReachedLimitIsReported(t *testing.T) {
 		status = resp.StatusCode
 	}
 	if !warned() {
-		t.Error("the status does not report the refusal")
+		t.Error("Status has no limit warning after a request was rejected at the limit, want a warning")
 	}
 	if want := `peer_limit_reached_total{limit="streams"} 1`; !slices.Contains(scrapeMetrics(t, a), want) {
 		t.Errorf("the metrics lack %s", want)

@@ -92,7 +92,7 @@ func TestVerdictCountsServices(t *testing.T) {
 	}
 	const want = "2 of 2 peers alive; 2 services have no instance in rotation: old, shop; 2 services are draining on every host: db, web"
 	if got := agent.Verdict(s, &cluster.View{}, noon).Text; got != want {
-		t.Errorf("verdict text = %q\nwant %q", got, want)
+		t.Errorf("Verdict().Text = %q\nwant %q", got, want)
 	}
 }
 
@@ -107,7 +107,7 @@ func TestEventsAndExplanationsShareWording(t *testing.T) {
 		{memberInState("b", cluster.Suspect, cluster.CauseDeaf), "b is out of rotation: receives no packets", "suspect: receives no packets"},
 	} {
 		if got := feed.FromClusterEvent(cluster.Event{Type: cluster.Overdue, Member: tt.m}).Text; got != tt.event {
-			t.Errorf("event: got %q, want %q", got, tt.event)
+			t.Errorf("FromClusterEvent().Text = %q, want %q", got, tt.event)
 		}
 		if got := (&catalog.Endpoint{Member: tt.m}).IneligibleReason(); got != tt.why {
 			t.Errorf("IneligibleReason() = %q, want %q", got, tt.why)
@@ -167,7 +167,7 @@ func TestCheckJoinedExplainsWhetherAgentHasJoined(t *testing.T) {
 			t.Errorf("CheckJoined = %s %q\nwant %s %q", got.Status, got.Text, tt.status, tt.want)
 		}
 		if got := agent.CheckJoined(&cluster.View{}, tt.stats, true); got.Status != api.CheckPass {
-			t.Errorf("%q after alone_after: got %s %q, want pass", tt.want, got.Status, got.Text)
+			t.Errorf(`case %q: CheckJoined after alone_after elapsed = %s %q, want status "pass"`, tt.want, got.Status, got.Text)
 		}
 	}
 	// An agent without seeds has found the members that it remembers. It does not count as joined
@@ -199,7 +199,7 @@ func TestAgesStayCorrectAfterClockStep(t *testing.T) {
 		s := b.Status(t.Context())
 		for what, at := range map[string]time.Time{"started": s.Node.StartedAt, "seed answered": *s.Cluster.Seeds[0].LastOKAt} {
 			if age := s.AsOf.Sub(at); age < -time.Second || age > time.Hour {
-				t.Errorf("after a clock step of %v: %s %v ago, want between -1s and 1h", step, what, age)
+				t.Errorf(`after a clock step of %v: the Status timestamp "%s" is %v old, want an age between -1s and 1h`, step, what, age)
 			}
 		}
 	}
@@ -265,14 +265,14 @@ func TestRestartedAgentReportsMissingMembers(t *testing.T) {
 	}
 	u := s.Cluster.Unseen
 	if len(u) != 1 || u[0].Name != "b" || u[0].Addr != at || !u[0].Since.Equal(s.Node.StartedAt) || s.Cluster.Size != 2 {
-		t.Fatalf("cluster size %d, unseen %+v; want 2, with b unseen since the start", s.Cluster.Size, u)
+		t.Fatalf(`cluster size = %d, unseen members = %+v; want size 2, with member "b" unseen since the agent started`, s.Cluster.Size, u)
 	}
 	if ok, _ := a.Ready(); ok || s.Verdict.OK || !slices.Contains(s.Verdict.Reasons, "b not seen since this agent started") {
-		t.Errorf("ready = %v, verdict %+v; want not ready, with b reported as not seen", ok, s.Verdict)
+		t.Errorf(`ready = %v, health summary = %+v; want not ready, with member "b" reported as not seen`, ok, s.Verdict)
 	}
 	all, err := ca.Members(t.Context(), api.MembersQuery{States: []api.State{api.StateUnseen}})
 	if err != nil || len(all.Members) != 1 || all.Members[0].Name != "b" || all.Members[0].Addr != at || all.Members[0].Eligible {
-		t.Errorf("unseen members: %+v, %v; want only b, not eligible", all.Members, err)
+		t.Errorf(`unseen members = %+v, error %v; want only member "b", not eligible`, all.Members, err)
 	} else if m := all.Members[0]; all.AsOf.Sub(m.Since).Milliseconds() != m.HeartbeatAgeMS {
 		t.Errorf("b's heartbeat age = %d ms, want the time from %v to %v", m.HeartbeatAgeMS, m.Since, all.AsOf)
 	}
@@ -281,11 +281,11 @@ func TestRestartedAgentReportsMissingMembers(t *testing.T) {
 		"peer_stall_seconds_total ", "peer_table_entries ", "peer_log_lines_dropped_total 0",
 	} {
 		if !slices.ContainsFunc(scrapeMetrics(t, a), func(line string) bool { return len(line) >= len(want) && line[:len(want)] == want }) {
-			t.Errorf("no metric %s", want)
+			t.Errorf("the metrics have no line that starts with %s", want)
 		}
 	}
 	if err := ca.Forget(t.Context(), "b"); err != nil {
-		t.Errorf("forget b: %v", err)
+		t.Errorf(`Forget("b") failed: %v`, err)
 	}
 	testenv.Eventually(t, "b is no longer reported as missing", func() bool {
 		ok, _ := a.Ready()

@@ -302,7 +302,7 @@ func cancelAmongReleases(t *testing.T, rounds int) {
 		s.Resume()
 		releases.Wait()
 		if err != nil && !errors.Is(err, errEnough) { // Redis may respond before the signal stops it
-			t.Errorf("the cancelled call: got %v, want the cause of its context", err)
+			t.Errorf("error of the cancelled call = %v, want nil or the context's cancellation cause", err)
 		}
 	}
 	if n := failed.Load(); n > 0 {

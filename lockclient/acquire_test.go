@@ -35,7 +35,7 @@ func TestTimeoutErrorDistinguishesHeldLockFromUnavailableRedis(t *testing.T) {
 
 	var held *lockclient.HeldError
 	if err := wait(b, 3*time.Second, lockclient.WithTTL(time.Minute)); !errors.As(err, &held) || held.Holder.Node != "a" || held.Position != 1 || errors.Is(err, lockclient.ErrUnavailable) {
-		t.Errorf("waiting for a held lock = %v, want only a HeldError with holder a and position 1", err)
+		t.Errorf(`Acquire that timed out on a held lock = %v, want only a HeldError with holder "a" and queue position 1`, err)
 	}
 
 	// At the timeout, the last reply is older than the waiter's claim period.
@@ -45,7 +45,7 @@ func TestTimeoutErrorDistinguishesHeldLockFromUnavailableRedis(t *testing.T) {
 	locktest.ReceiveWithin(t, 20*time.Second, "the first answer", waits)
 	r.Stall()
 	if err := locktest.ReceiveWithin(t, 20*time.Second, "the end of the wait", silent); !errors.Is(err, lockclient.ErrUnavailable) || errors.Is(err, lockclient.ErrHeld) {
-		t.Errorf("waiting while Redis is unresponsive for longer than a claim = %v, want ErrUnavailable", err)
+		t.Errorf("Acquire that timed out after Redis stopped responding = %v, want ErrUnavailable and not ErrHeld", err)
 	}
 
 	// This client has never received a reply.

@@ -40,7 +40,7 @@ func TestAtLeastKeepsTheLockAfterRelease(t *testing.T) {
 				t.Errorf("%s: TryAcquire right after the release = %v, want ErrHeld", name, err)
 			}
 			if held, ok := errors.AsType[*lockclient.HeldError](err); ok && held.Holder.String() != "a (test)" {
-				t.Errorf("%s: held by %v, want no pid for a job that has finished", name, held.Holder)
+				t.Errorf(`%s: HeldError.Holder = %v, want "a (test)" without a PID because the job has finished`, name, held.Holder)
 			}
 			won := locktest.ReceiveWithin(t, 20*time.Second, "the next", locktest.AcquireInBackground(t, b, name))
 			if won.Err != nil {

@@ -166,7 +166,7 @@ func handover(b *testing.B, clients int) {
 	elapsed := time.Since(start)
 	b.StopTimer()
 	if violations > 0 {
-		b.Errorf("%d fences did not rise", violations)
+		b.Errorf("%d fencing tokens were not higher than the previous token, want 0", violations)
 	}
 	report(b, "hand-over", took)
 	var sum, squares float64

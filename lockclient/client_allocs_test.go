@@ -34,7 +34,7 @@ func TestAcquireReleaseAllocationsAreBounded(t *testing.T) {
 		}
 		t.Logf("%s: %v", name, best)
 		if best > most {
-			t.Errorf("%s: %v allocations, want %v at most", name, best, most)
+			t.Errorf("%s: acquiring and releasing a lock made %v allocations, want at most %v", name, best, most)
 		}
 	}
 }

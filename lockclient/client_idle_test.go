@@ -63,7 +63,7 @@ func TestIdleWaitersPutLittleLoadOnRedis(t *testing.T) {
 				t.Logf("64 waiters in %d processes: %.1f calls and %.1f commands a second", processes, perSecond, done)
 				tooManyForOne := processes == 1 && done > 10
 				if perSecond > 40 || tooManyForOne {
-					t.Errorf("idle waiters cause %.1f calls and %.1f commands a second, want fewer", perSecond, done)
+					t.Errorf("idle waiters cause %.1f calls and %.1f Redis commands per second, want at most 40 calls (and at most 10 commands with one process)", perSecond, done)
 				}
 				// Each client has one connection for calls and one subscription. A burst of calls
 				// may add two more.

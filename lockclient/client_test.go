@@ -43,7 +43,7 @@ func TestAcquireRelease(t *testing.T) {
 		b := w.Client("b")
 		l := locktest.Must[*lockclient.Lock](t)(a.Acquire(ctx, "demo"))
 		if l.Fence() == 0 || !l.Valid() || l.Name() != "demo" {
-			t.Errorf("got fence %d, valid %v, name %q, want a fence, true, demo", l.Fence(), l.Valid(), l.Name())
+			t.Errorf(`acquired lock: Fence() = %d, Valid() = %v, Name() = %q; want a valid lock named "demo" with a nonzero fence`, l.Fence(), l.Valid(), l.Name())
 		}
 		_, err := b.TryAcquire(ctx, "demo")
 		var held *lockclient.HeldError
@@ -51,16 +51,16 @@ func TestAcquireRelease(t *testing.T) {
 			t.Fatalf("acquiring a held lock = %v, want a HeldError", err)
 		}
 		if h := held.Holder; h.Node != "a" || h.PID != 7 || h.Command != "test" || h.Since.IsZero() {
-			t.Errorf("holder = %+v, want node a, PID 7, command test and a start time", h)
+			t.Errorf(`HeldError.Holder = %+v, want node "a", PID 7, command "test" and a start time`, h)
 		}
 		if err := l.Release(ctx); err != nil {
 			t.Fatal(err)
 		}
 		if err := l.Release(ctx); err != nil {
-			t.Errorf("second release: %v", err)
+			t.Errorf("the second Release = %v, want nil", err)
 		}
 		if l.Valid() || !errors.Is(context.Cause(l.Context()), lockclient.ErrReleased) {
-			t.Errorf("after release: valid %v, cause %v, want false and ErrReleased", l.Valid(), context.Cause(l.Context()))
+			t.Errorf("after Release: Valid() = %v, context cause = %v; want false and ErrReleased", l.Valid(), context.Cause(l.Context()))
 		}
 		m := locktest.Must[*lockclient.Lock](t)(b.TryAcquire(ctx, "demo"))
 		if m.Fence() <= l.Fence() {
@@ -98,12 +98,12 @@ func TestWaitersAcquireInOrder(t *testing.T) {
 				locks <- l
 			}()
 			if p := <-waiting; p != i+1 {
-				t.Errorf("%s got position %d, want %d", who.name, p, i+1)
+				t.Errorf("queue position of waiter %s = %d, want %d", who.name, p, i+1)
 			}
 		}
 		info := locktest.Must[lockclient.Info](t)(a.Inspect(ctx, "demo"))
 		if info.Holder == nil || info.Holder.Node != "a" || len(info.Waiters) != 4 || info.Waiters[1].Node != "c" {
-			t.Errorf("Inspect = %+v, want holder a and waiters b c b a", info)
+			t.Errorf(`Inspect = %+v, want holder "a" and the waiters [b c b a]`, info)
 		}
 		if _, err := c.TryAcquire(ctx, "demo"); !errors.Is(err, lockclient.ErrHeld) {
 			t.Errorf("TryAcquire while others wait = %v, want ErrHeld", err)

@@ -15,7 +15,7 @@ func TestDeprecatedByHandDisablesRenewal(t *testing.T) {
 		manual.ByHand()
 		time.Sleep(w.TTL + time.Second)
 		if !automatic.Valid() || manual.Valid() {
-			t.Errorf("held after a time to live: automatic %t, manual %t, want true and false", automatic.Valid(), manual.Valid())
+			t.Errorf("Valid() after the TTL elapsed = %t for the automatically renewed lock and %t for the ByHand lock, want true and false", automatic.Valid(), manual.Valid())
 		}
 	})
 }

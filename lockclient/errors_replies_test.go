@@ -87,7 +87,7 @@ func TestErrorReplyDeterminesHowACallIsRetried(t *testing.T) {
 					got = strings.Replace(got, "EVAL on 1", "EVALSHA on 1", 1)
 				}
 				if got != want || (err != nil) != (want == fail) {
-					t.Errorf("commands received = %s and the error %v, want %s", got, err, want)
+					t.Errorf("Redis received the commands %s and the call returned %v, want the commands %s and an error only if the call is not retried", got, err, want)
 				}
 			})
 		})

@@ -82,13 +82,13 @@ func TestUnavailableErrorNamesTheServerFault(t *testing.T) {
 					_, err := acquire(t.Context(), "demo", lockclient.WithTTL(200*time.Millisecond)) // the TTL bounds the wait for a failover
 					var u *lockclient.UnavailableError
 					if !errors.As(err, &u) || !errors.Is(err, lockclient.ErrUnavailable) {
-						t.Fatalf("error = %v, want an UnavailableError", err)
+						t.Fatalf("acquiring from the faulty Redis: error = %v, want an *UnavailableError", err)
 					}
 					if strings.Contains(err.Error(), "user_script") || strings.Contains(err.Error(), "script:") {
 						t.Errorf("the error exposes script internals: %v", err)
 					}
 					if u.Cause != tt.cause || !strings.Contains(err.Error(), tt.text) {
-						t.Errorf("cause and error = %q: %v, want %q and %q", u.Cause, err, tt.cause, tt.text)
+						t.Errorf("UnavailableError has Cause %q and the text %v, want Cause %q and a text containing %q", u.Cause, err, tt.cause, tt.text)
 					}
 				}
 				if d := time.Since(start); d > 4500*time.Millisecond { // a timeout would take five seconds
@@ -104,10 +104,10 @@ func TestUnavailableErrorNamesTheServerFault(t *testing.T) {
 			s.Do(locktest.Words(tt.repair)...)
 			l, err := c.Acquire(t.Context(), "demo")
 			if err != nil {
-				t.Fatalf("Acquire after the fault was fixed: %v", err)
+				t.Fatalf("Acquire failed after the Redis fault was fixed: %v", err)
 			}
 			if s := c.Stats(); !s.Up || s.LastError != nil {
-				t.Errorf("Stats: Up = %v, LastError = %v, want up and none", s.Up, s.LastError)
+				t.Errorf("Stats: Up = %v, LastError = %v, want Up = true and no error", s.Up, s.LastError)
 			}
 			info := locktest.Must[lockclient.Info](t)(c.Inspect(t.Context(), "demo"))
 			if len(info.Waiters) != 0 {
@@ -142,7 +142,7 @@ func TestErrorRepliesMapToCausesAndShowInStats(t *testing.T) {
 				_, err := c.TryAcquire(t.Context(), "demo")
 				var u *lockclient.UnavailableError
 				if !errors.As(err, &u) || u.Cause != tt.cause {
-					t.Errorf("error = %v, want %q", err, tt.cause)
+					t.Errorf("TryAcquire = %v, want an *UnavailableError with Cause %q", err, tt.cause)
 				}
 				if s := c.Stats(); s.Up != tt.up || s.LastError == nil {
 					t.Errorf("Stats: Up = %v, LastError = %v, want Up = %v and an error", s.Up, s.LastError, tt.up)
@@ -150,11 +150,11 @@ func TestErrorRepliesMapToCausesAndShowInStats(t *testing.T) {
 				mini.SetError("")
 				time.Sleep(5 * time.Second)
 				if s := c.Stats(); !s.Up || s.LastError != nil {
-					t.Errorf("Stats of an idle client: Up = %v, LastError = %v, want up and none", s.Up, s.LastError)
+					t.Errorf("Stats of an idle client: Up = %v, LastError = %v, want Up = true and no error", s.Up, s.LastError)
 				}
 				locktest.Hold(t, c, "demo")
 				if s := c.Stats(); !s.Up || s.LastError != nil {
-					t.Errorf("Stats: Up = %v, LastError = %v, want up and none", s.Up, s.LastError)
+					t.Errorf("Stats: Up = %v, LastError = %v, want Up = true and no error", s.Up, s.LastError)
 				}
 			})
 		})
@@ -170,7 +170,7 @@ func TestLastErrorClearsWhenRedisAcceptsWritesAgain(t *testing.T) {
 		mini := w.Redis.(*testredis.Simulated).Mini()
 		mini.SetError("MISCONF Redis is configured to save RDB snapshots, but it's currently unable to persist to disk.")
 		if _, err := c.TryAcquire(t.Context(), "demo"); err == nil || c.Stats().LastError == nil {
-			t.Fatalf("TryAcquire = %v and the last error %v, want a refusal", err, c.Stats().LastError)
+			t.Fatalf("while Redis rejects writes: TryAcquire = %v, Stats().LastError = %v; want an error from both", err, c.Stats().LastError)
 		}
 		mini.SetError("")
 		for range 100 {
@@ -180,7 +180,7 @@ func TestLastErrorClearsWhenRedisAcceptsWritesAgain(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		if err := c.Stats().LastError; err != nil {
-			t.Errorf("LastError ten seconds after the refusals ended = %v, want nil", err)
+			t.Errorf("Stats().LastError ten seconds after Redis accepted writes again = %v, want nil", err)
 		}
 	})
 }
@@ -208,10 +208,10 @@ func TestWrongPasswordIsHiddenAndLimitsRedials(t *testing.T) {
 		_, err := c.TryAcquire(t.Context(), "demo")
 		var u *lockclient.UnavailableError
 		if !errors.As(err, &u) || u.Cause != lockclient.CausePassword {
-			t.Fatalf("error = %v, want %q", err, lockclient.CausePassword)
+			t.Fatalf("TryAcquire with a wrong password = %v, want an *UnavailableError with Cause %q", err, lockclient.CausePassword)
 		}
 		if strings.Contains(err.Error(), "4711") {
-			t.Fatalf("%v shows the password", err)
+			t.Fatalf("TryAcquire error = %v, want no password in it", err)
 		}
 		asked++
 	}
@@ -319,10 +319,10 @@ func TestOutageFailsNewCallsFastAndKeepsWaiters(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		if n := duringRestart.Load(); n > 90 { // 42 calls, 21 attempts to subscribe, the waiter and pings
-			t.Errorf("%d dials in the first three seconds, want at most 90", n)
+			t.Errorf("the client dialled %d times in the first 3 seconds of the outage, want at most 90", n)
 		}
 		if n := dials.Load(); n > 60 {
-			t.Errorf("%d dials in the other 57 seconds, want at most 60", n)
+			t.Errorf("the client dialled %d times in the remaining 57 seconds of the outage, want at most 60", n)
 		}
 		if s := b.Stats(); s.Up || s.Waiting != 1 {
 			t.Errorf("Stats: Up = %v, Waiting = %d, want false, 1", s.Up, s.Waiting)
@@ -388,7 +388,7 @@ func TestWaiterSurvivesInterruptedTLSHandshakes(t *testing.T) {
 				_, err = c.TryAcquire(t.Context(), "other")
 				var u *lockclient.UnavailableError
 				if !errors.As(err, &u) || u.Cause != cause {
-					t.Errorf("error = %v, want %q", err, cause)
+					t.Errorf("TryAcquire = %v, want an *UnavailableError with Cause %q", err, cause)
 				}
 				isDown.Store(false)
 				time.Sleep(6 * time.Second)
@@ -444,7 +444,7 @@ func TestIdleClientDetectsOutageAndRecovery(t *testing.T) {
 					got = append(got, e.Type)
 				}
 				if len(got) != 3 || got[0] != lockclient.RedisUp || got[1] != lockclient.RedisDown || got[2] != lockclient.RedisUp {
-					t.Errorf("got events %v, want up down up", got)
+					t.Errorf("event types = %v, want RedisUp, RedisDown, RedisUp", got)
 				}
 			})
 		})
@@ -463,13 +463,13 @@ func TestInvalidNamesAndTTLsAreRejected(t *testing.T) {
 			_, err4 := c.ForceRelease(ctx, name)
 			for i, err := range []error{err1, err2, err3, err4} {
 				if !errors.Is(err, lockclient.ErrBadName) {
-					t.Errorf("%.20q, call %d: got %v, want ErrBadName", name, i, err)
+					t.Errorf("invalid lock name %.20q: error of call %d = %v, want ErrBadName", name, i, err)
 				}
 			}
 		}
 		for _, ttl := range []time.Duration{-1, 1, 99 * time.Millisecond, 24*time.Hour + 1} {
 			if _, err := c.TryAcquire(ctx, "demo", lockclient.WithTTL(ttl)); !errors.Is(err, lockclient.ErrBadTTL) {
-				t.Errorf("ttl %v: got %v, want ErrBadTTL", ttl, err)
+				t.Errorf("TryAcquire with TTL %v = %v, want ErrBadTTL", ttl, err)
 			}
 		}
 		names := []string{"{brace}", "a}b{c", "100%", "%7B", "peer:{x}", strings.Repeat("ü", 256), "a b|c/d*?[x]"}
@@ -488,7 +488,7 @@ func TestInvalidNamesAndTTLsAreRejected(t *testing.T) {
 		}
 		for _, name := range names {
 			if !found[name] {
-				t.Errorf("List has no %q: %v", name, found)
+				t.Errorf("List does not include the lock %q: %v", name, found)
 			}
 		}
 		if len(infos) != len(names) {
@@ -524,7 +524,7 @@ func TestBadConfigIsRejected(t *testing.T) {
 			continue
 		}
 		if strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: %v shows the password", name, err)
+			t.Errorf("%s: Start error = %v, want no password in it", name, err)
 		}
 		if cfg.Validate() == nil {
 			t.Errorf("%s: Validate = nil, want an error", name)

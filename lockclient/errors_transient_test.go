@@ -56,7 +56,7 @@ func TestHolderSurvivesTransientErrorReplies(t *testing.T) {
 					t.Errorf("the waiter's Acquire = %v, want success = %v", err, want.waiter)
 				}
 				if want.waiter && (len(retryErrs) != 2 || !errors.Is(retryErrs[0], lockclient.ErrUnavailable) || retryErrs[1] != nil) {
-					t.Errorf("the waiter's retry errors = %v, want the refusal and then the recovery", retryErrs)
+					t.Errorf("the waiter's retry errors = %v, want ErrUnavailable and then nil for the recovery", retryErrs)
 				}
 			})
 		})
@@ -107,7 +107,7 @@ func TestLossErrorSaysWhyRenewalWasRefused(t *testing.T) {
 			}
 		}
 		if errors.Is(l.Err(), lockclient.ErrUnavailable) || event.Reason != "expired" {
-			t.Errorf("got %v and the reason %q, want only a loss by expiry", l.Err(), event.Reason)
+			t.Errorf(`Lock.Err() = %v, event reason = %q; want an error other than ErrUnavailable and the reason "expired"`, l.Err(), event.Reason)
 		}
 	})
 }
@@ -223,7 +223,7 @@ func TestConcurrentCallsToAReplicaReportReadOnly(t *testing.T) {
 func wantReadOnly(t *testing.T, call string, err error) {
 	t.Helper()
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || u.Cause != lockclient.CauseReadOnly {
-		t.Errorf("%s: got %v, want %q", call, err, lockclient.CauseReadOnly)
+		t.Errorf("%s: error = %v, want an *UnavailableError with Cause %q", call, err, lockclient.CauseReadOnly)
 	}
 }
 

@@ -12,7 +12,7 @@ func FuzzServerInfo(f *testing.F) {
 			}
 		}
 		if got := parseInfoFields(s + "\r\nrole:slave\r\nother:x\r\n"); got["role"] != "slave" || got["other"] != "" {
-			t.Errorf("parseInfoFields with prefix %q = %v, want role slave and no field other", s, got)
+			t.Errorf(`parseInfoFields with prefix %q = %v, want role "slave" and no field named "other"`, s, got)
 		}
 	})
 }

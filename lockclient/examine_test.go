@@ -36,7 +36,7 @@ func TestExamineAcceptsMinimalACLAndDetectsMissingChannelPermissions(t *testing.
 	defer c.Close()
 	mark, err := c.Mark(t.Context())
 	if marked, merr := c.Marked(t.Context()); err != nil || merr != nil || mark == 0 || marked < mark {
-		t.Errorf("with the minimal ACL: mark = %d, Marked = %d, errors %v, %v, want 0 < mark <= Marked and no errors", mark, marked, err, merr)
+		t.Errorf("with the minimal ACL: Mark() = %d, Marked() = %d, errors %v and %v; want 0 < Mark() <= Marked() and no errors", mark, marked, err, merr)
 	}
 	if !s.Since("6.2") {
 		return // older versions have no channel permissions

@@ -38,13 +38,13 @@ func TestFenceCheckLuaRejectsStaleFences(t *testing.T) {
 			value := fmt.Sprint("write ", i)
 			written, err := check.Run(t.Context(), c, []string{"{r}", "{r}:fence"}, s.fence, value).Bool()
 			if err != nil || written != s.written {
-				t.Fatalf("fence %s: written = %v, %v, want %v", s.fence, written, err, s.written)
+				t.Fatalf("Lua check with fencing token %s: write accepted = %v, error %v; want accepted = %v", s.fence, written, err, s.written)
 			}
 			if written {
 				last = value
 			}
 			if v := c.Get(t.Context(), "{r}").Val(); v != last {
-				t.Fatalf("after fence %s: stored value = %q, want %q", s.fence, v, last)
+				t.Fatalf("after the write with fencing token %s: stored value = %q, want %q", s.fence, v, last)
 			}
 		}
 	})

@@ -71,7 +71,7 @@ func TestHandleReleasesOnlyAfterTheHolderDies(t *testing.T) {
 			go func() { released <- h.Release(t.Context(), dead) }()
 			select {
 			case <-next:
-				t.Fatalf("%s: granted before the holder was dead", shape)
+				t.Fatalf("%s: the waiter's Acquire returned while the holder was still alive, want it to keep waiting", shape)
 			case err := <-released:
 				t.Fatalf("%s: Handle.Release returned %v before the holder was dead", shape, err)
 			case <-time.After(300 * time.Millisecond):
@@ -89,7 +89,7 @@ func TestHandleReleasesOnlyAfterTheHolderDies(t *testing.T) {
 				t.Errorf("%s: the second Handle.Release failed: %v", shape, err)
 			}
 			if info := locktest.Must[lockclient.Info](t)(w.Client("c").Inspect(t.Context(), shape)); info.Holder == nil || info.Holder.Node != "b" {
-				t.Errorf("%s: Inspect after releasing a stale Handle = %+v, want holder b", shape, info)
+				t.Errorf(`%s: Inspect after releasing a stale Handle = %+v, want holder "b"`, shape, info)
 			}
 		}
 	})

@@ -75,7 +75,7 @@ func TestListAmongManyKeysReportsProgress(t *testing.T) {
 	var progress []int
 	infos, err := c.List(lockclient.WithProgress(t.Context(), func(keys int) { progress = append(progress, keys) }))
 	if err != nil || len(infos) != 25 || len(progress) < 5 || len(progress) > 10 || !slices.IsSorted(progress) {
-		t.Errorf("List returned %d locks, %v, with the progress %v; want 25 after a few steps", len(infos), err, progress)
+		t.Errorf("List returned %d locks and error %v, with the progress reports %v; want 25 locks and 5 to 10 reports in ascending order", len(infos), err, progress)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()

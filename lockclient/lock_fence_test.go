@@ -14,7 +14,7 @@ func wantFenceLife(t *testing.T, w locktest.Env, when string, want time.Duration
 	t.Helper()
 	got := locktest.Must[time.Duration](t)(w.Admin().PTTL(t.Context(), locktest.DemoFence).Result())
 	if (got - want).Abs() > 10*time.Minute {
-		t.Errorf("%s the fence expires in %v, want about %v", when, got, want)
+		t.Errorf("%s the fencing token's Redis key expires in %v, want about %v", when, got, want)
 	}
 }
 

@@ -66,7 +66,7 @@ func TestSharedAndExclusiveRequestsAreServedInOrder(t *testing.T) {
 						mu.Unlock()
 						if l != nil {
 							if err := l.Release(t.Context()); err != nil {
-								t.Fatalf("release %c: %v", who, err)
+								t.Fatalf("Release by client %c failed: %v", who, err)
 							}
 						}
 						cancels[who]()
@@ -104,7 +104,7 @@ func TestSharedAndExclusiveRequestsAreServedInOrder(t *testing.T) {
 					}
 					settle(w, w.Slack, func() bool { return holders() == want })
 					if got := holders(); got != want {
-						t.Fatalf("%s: after %s holders = %q, want %q", tt.story, step, got, want)
+						t.Fatalf("scenario %s: lock holders after step %s = %q, want %q", tt.story, step, got, want)
 					}
 					info := locktest.Must[lockclient.Info](t)(clients[0].Inspect(t.Context(), "demo"))
 					if len(info.Holders) != len(want) || info.Shared != (want != "" && want[0] >= 'a') {
@@ -151,7 +151,7 @@ func TestSharedHoldsRenewAndExpireIndependently(t *testing.T) {
 		next := locktest.AcquireInBackground(t, a, "demo", two)
 		time.Sleep(2 * w.TTL)
 		if !kept.Valid() || !gone.Valid() {
-			t.Fatalf("the shared holds report %v and %v, want both still valid", kept.Err(), gone.Err())
+			t.Fatalf("Err() of the two shared locks after 2 TTLs = %v and %v, want both locks still valid", kept.Err(), gone.Err())
 		}
 		over := time.Now()
 		if w.Net == nil {
@@ -187,7 +187,7 @@ func TestDo(t *testing.T) {
 		func() {
 			defer func() {
 				if recover() == nil {
-					t.Error("the panic was swallowed")
+					t.Error("Do swallowed the callback's panic, want it propagated")
 				}
 			}()
 			c.Do(t.Context(), "demo", func(context.Context, *lockclient.Lock) error { panic("now") })
@@ -211,7 +211,7 @@ func TestDo(t *testing.T) {
 			}
 			<-inner.Done()
 			if cause := context.Cause(inner); !errors.Is(cause, lockclient.ErrLost) {
-				t.Errorf("cause %v, want ErrLost", cause)
+				t.Errorf("context cause in Do's callback after ForceRelease = %v, want ErrLost", cause)
 			}
 			return nil
 		})
@@ -313,10 +313,10 @@ func TestCloseReleasesLocksAndEndsWaits(t *testing.T) {
 		}
 		for _, l := range []*lockclient.Lock{l, s} {
 			if l.Valid() || !errors.Is(context.Cause(l.Context()), lockclient.ErrReleased) {
-				t.Errorf("%s: valid %v, cause %v, want false and ErrReleased after Close", l.Name(), l.Valid(), context.Cause(l.Context()))
+				t.Errorf("lock %s after Close: Valid() = %v, context cause = %v; want false and ErrReleased", l.Name(), l.Valid(), context.Cause(l.Context()))
 			}
 			if err := l.Release(t.Context()); err != nil {
-				t.Errorf("%s: release after Close: %v", l.Name(), err)
+				t.Errorf("Release of the lock %s after Close = %v, want nil", l.Name(), err)
 			}
 		}
 		if won := locktest.ReceiveWithin(t, time.Second+w.Slack, "the waiter of the closed client", waiting); !errors.Is(won.Err, lockclient.ErrClosed) {
@@ -448,14 +448,14 @@ func TestElectHasOneLeaderAndFailsOver(t *testing.T) {
 					return nil
 				})
 				if ctx.Err() == nil {
-					t.Errorf("%s: Elect returned %v", name, err)
+					t.Errorf("candidate %s: Elect returned %v before its context ended, want it to keep running", name, err)
 				}
 			})
 			time.Sleep(time.Second)
 		}
 		for _, want := range []string{"a", "b", "c", "a"} {
 			if got := locktest.ReceiveWithin(t, 2*w.TTL, "a leader", terms); got != want {
-				t.Errorf("%s leads, want %s", got, want)
+				t.Errorf("elected leader = %s, want %s", got, want)
 			}
 			time.Sleep(time.Second)
 			w.Net.Heal()

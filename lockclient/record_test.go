@@ -114,7 +114,7 @@ func TestHistoryFiltersByShardAndAge(t *testing.T) {
 		{Name: "mail/out", Kind: lockclient.KindPeriodic, LastSuccess: success.UTC()},
 	}
 	if !slices.Equal(got, want) {
-		t.Errorf("summaries: got %+v, want %+v", got, want)
+		t.Errorf("history summaries = %+v, want %+v", got, want)
 	}
 
 	run(41*24*time.Hour, "mail/out", "a", lockclient.KindJob, 2)
@@ -162,7 +162,7 @@ func TestExpectedJobIntervalPersistsAcrossRunsUntilCleared(t *testing.T) {
 		t.Helper()
 		runs, _, err := c.History(t.Context(), lockclient.HistoryQuery{PerName: 2})
 		if err != nil || runs[0].Fence != fence || runs[0].KeptExpect != expect || runs[0].Schedule != schedule {
-			t.Errorf("%s: History = %+v, %v, want fence %v, expectation %v and schedule %v", when, runs, err, fence, expect, schedule)
+			t.Errorf("%s: History = %+v, %v, want a first run with Fence %v, expected interval (KeptExpect) %v and Schedule %v", when, runs, err, fence, expect, schedule)
 		}
 	}
 	run(time.Hour, "hourly")

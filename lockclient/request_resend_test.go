@@ -42,7 +42,7 @@ func TestResentRequestKeepsItsQueuePosition(t *testing.T) {
 			nodes = append(nodes, waiter.Node)
 		}
 		if got := fmt.Sprint(nodes); got != "[b c]" {
-			t.Errorf("the queue is %s, want [b c]", got)
+			t.Errorf("nodes waiting for the lock = %s, want [b c]", got)
 		}
 		for i, next := range []<-chan locktest.AcquireResult{first, behind} {
 			if err := l.Release(t.Context()); err != nil {
@@ -127,7 +127,7 @@ func TestResentReleaseDoesNotReportALoss(t *testing.T) {
 				h := inspect(b).Holder
 				wrongHolder := h != nil && h.Node != "b"
 				if (h != nil) != (story == "handed over") || wrongHolder {
-					t.Errorf("holder after the release = %v, want b after a handover and otherwise none", h)
+					t.Errorf(`holder after the release = %v, want holder "b" after a handover and otherwise none`, h)
 				}
 			})
 		})

@@ -74,18 +74,18 @@ func TestOnlyAcquireWaitsForQuietAfterStartToEnd(t *testing.T) {
 		_, shortErr := c.Acquire(short, "demo")
 		for call, err := range map[string]error{"TryAcquire": tryErr, "Examine": examineErr, "a short wait": shortErr} {
 			if u, ok := errors.AsType[*lockclient.UnavailableError](err); !ok || u.Cause != lockclient.CauseStarted {
-				t.Errorf("%s: got %v, want %q", call, err, lockclient.CauseStarted)
+				t.Errorf("%s just after Redis started: error = %v, want an *UnavailableError with Cause %q", call, err, lockclient.CauseStarted)
 			}
 		}
 		if _, err := c.Acquire(long, "demo"); err != nil {
 			t.Errorf("Acquire with a deadline beyond the quiet period failed: %v", err)
 		}
 		if err := c.Stats().LastError; err != nil {
-			t.Errorf("after the quiet time, the client still reports: %v", err)
+			t.Errorf("Stats().LastError after the QuietAfterStart period = %v, want nil", err)
 		}
 		c.Close()
 		if strings.Count(log.String(), "refuses locks") != 1 {
-			t.Errorf("want one warning, got:\n%s", &log)
+			t.Errorf("want exactly one \"refuses locks\" warning in the log, got:\n%s", &log)
 		}
 	})
 }

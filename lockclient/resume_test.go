@@ -110,15 +110,15 @@ func TestResumeTakesTheLockFromTheFirstClient(t *testing.T) {
 					default:
 						time.Sleep(time.Millisecond)
 						if err = l.Err(); !errors.Is(err, lockclient.ErrStolen) || !strings.Contains(err.Error(), "resumed") {
-							t.Errorf("the first holder: got %v, want ErrStolen and the word resumed", err)
+							t.Errorf(`the first client's Lock.Err() after another client resumed the lock = %v, want ErrStolen with "resumed" in its text`, err)
 						}
 					}
 					if !errors.Is(err, lockclient.ErrLost) {
-						t.Errorf("the first holder: got %v, want ErrLost", err)
+						t.Errorf("the first client's error after another client resumed the lock = %v, want ErrLost", err)
 					}
 					time.Sleep(3 * w.TTL)
 					if _, err := w.Client("third").TryAcquire(ctx, "k"); !errors.Is(err, lockclient.ErrHeld) {
-						t.Errorf("a third client: got %v, want ErrHeld", err)
+						t.Errorf("TryAcquire of the resumed lock by a third client = %v, want ErrHeld", err)
 					}
 					if err := resumed.Release(ctx); err != nil {
 						t.Errorf("Release of the resumed lock failed: %v", err)
@@ -176,7 +176,7 @@ func TestCompetingResumesLeaveOneHolder(t *testing.T) {
 					calls.Wait()
 					time.Sleep(time.Millisecond)
 					if valid := slices.DeleteFunc(locks, func(l *lockclient.Lock) bool { return !l.Valid() }); len(valid) != 1 {
-						t.Errorf("%d locks are valid, want 1", len(valid))
+						t.Errorf("%d locks are valid after concurrent Resume calls, want exactly 1", len(valid))
 					}
 				})
 			})

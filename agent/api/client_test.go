@@ -117,7 +117,7 @@ func TestClientMethodsSendExpectedRequests(t *testing.T) {
 	}
 	for _, tt := range tests {
 		if err := tt.do(); err != nil {
-			t.Errorf("%s: %v", tt.want, err)
+			t.Errorf("the client call that should send %s failed: %v", tt.want, err)
 			continue
 		}
 		if s := got.Method + " " + got.RequestURI + " " + body; s != tt.want {
@@ -183,7 +183,7 @@ func TestTokenFileParsing(t *testing.T) {
 			continue
 		}
 		if err != nil {
-			t.Errorf("token file %q: got %v, want no error", tt.content, err)
+			t.Errorf("Credentials.Options with a token file containing %q failed: %v", tt.content, err)
 			continue
 		}
 		var got string
@@ -249,7 +249,7 @@ func TestClientDecodesProblemsAndDetectsNonAgents(t *testing.T) {
 		for method, err := range errs {
 			var u *api.UnreachableError
 			if !errors.As(err, &u) || !strings.Contains(err.Error(), "not a peer agent") || !strings.Contains(err.Error(), "PEER_HTTP_ADDR") {
-				t.Errorf("%s, %s: got %v, want an *UnreachableError that says it is not a peer agent", method, name, err)
+				t.Errorf(`%s against the server %s: error = %v, want an *UnreachableError that says "not a peer agent"`, method, name, err)
 			}
 		}
 	}
@@ -278,7 +278,7 @@ func TestUnreachableErrorNamesCauseAndFix(t *testing.T) {
 		_, err = c.Status(t.Context())
 		var u *api.UnreachableError
 		if !errors.As(err, &u) || !strings.Contains(err.Error(), says) || !strings.Contains(err.Error(), "PEER_HTTP_ADDR") {
-			t.Errorf("%s: got %v, want it to say %q", target, err, says)
+			t.Errorf("Status at the address %s: error = %v, want an *UnreachableError containing %q", target, err, says)
 		}
 		for _, err := range c.Events(t.Context(), api.EventID{}) {
 			if !errors.As(err, &u) {

@@ -67,7 +67,7 @@ func (s *leaseServer) wantUnusedRelease(t *testing.T) {
 	}
 	release := <-s.releases
 	if release.AtLeastMS == nil || *release.AtLeastMS != 0 {
-		t.Error("the release does not set at_least_ms to 0, so the unused lock stays taken")
+		t.Error("the release request does not set at_least_ms to 0, want 0 so that the unused lock is freed immediately")
 	}
 }
 
@@ -133,7 +133,7 @@ func TestDoKeepsRenewingAfterCancelUntilJobReturns(t *testing.T) {
 			cancel()
 			time.Sleep(time.Minute)
 			if fence != 7 || s.renewals.Load() != 11 || len(s.releases) != 0 {
-				t.Errorf("a minute after cancellation: fence %d, %d renewals, %d releases; want 7, 11, 0", fence, s.renewals.Load(), len(s.releases))
+				t.Errorf("a minute after Do was cancelled: fencing token %d, %d renewals, %d releases; want token 7, 11 renewals and no release", fence, s.renewals.Load(), len(s.releases))
 			}
 			return ctx.Err()
 		})

@@ -135,14 +135,14 @@ func TestFollowReconnectsAndDeliversEachEventOnce(t *testing.T) {
 			}
 		}
 		if s := strings.Join(got, " "); s != "1 2 3 4 ! 5 6" {
-			t.Errorf("Follow yielded %q, want 1 2 3 4 ! 5 6 (! is an error)", s)
+			t.Errorf(`Follow yielded the event numbers %q, want "1 2 3 4 ! 5 6" (! stands for an error)`, s)
 		}
 		// The backoff is 250 ms, and later 0.25 + 0.5 + 1 + 2 + 4 + 8 + 10 s.
 		if d := time.Since(began); d < 20*time.Second || d > 30*time.Second {
 			t.Errorf("Follow took %v, want 20s to 30s of backoff", d)
 		}
 		if len(asked) != 3 {
-			t.Errorf("requests = %q, want 3", asked)
+			t.Errorf("the agent received the requests %q, want 3 requests", asked)
 		}
 		c.Close()
 	})

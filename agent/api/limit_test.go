@@ -51,7 +51,7 @@ func TestExtendInNestedDoResetsOnlyTheInnermostAtMostLimit(t *testing.T) {
 				})
 			})
 			if isLockLost(err) != wantOuterLost {
-				t.Errorf("inner AtMost=%v: outer Do = %v; want a lock-lost error: %v", innerLimit, err, wantOuterLost)
+				t.Errorf("inner AtMost=%v: outer Do = %v; want isLockLost(err) = %v", innerLimit, err, wantOuterLost)
 			}
 		})
 	}

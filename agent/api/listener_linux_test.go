@@ -191,7 +191,7 @@ func TestTokenGoesOnlyToTheAgent(t *testing.T) {
 			t.Setenv(api.EnvAgentUser, c.named)
 			got, err := c.server.receivesToken(t, c.opts...)
 			if got != c.want || (err == nil) != c.want {
-				t.Fatalf("the server got the token: %v, want %v; error: %v", got, c.want, err)
+				t.Fatalf("token sent to the server = %v, want %v; request error = %v, want an error only if the token is withheld", got, c.want, err)
 			}
 			if fix := api.EnvAgentUser + "=" + nameOf(t, c.server.owner); err != nil && !(errors.As(err, new(*api.UnreachableError)) && strings.Contains(err.Error(), fix)) {
 				t.Errorf("error = %v, want an *UnreachableError containing %s", err, fix)

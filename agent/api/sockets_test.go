@@ -63,7 +63,7 @@ func TestSocketInAnotherUsersDirectoryIsIgnored(t *testing.T) {
 				}
 			}
 			if listed := slices.Contains(api.SocketDirs(), filepath.Join(parent, "peer")); listed != tt.trusted {
-				t.Errorf("directory listed by SocketDirs = %v, want %v", listed, tt.trusted)
+				t.Errorf("SocketDirs() includes the socket's directory = %v, want %v", listed, tt.trusted)
 			}
 		})
 	}

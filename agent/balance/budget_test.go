@@ -49,7 +49,7 @@ func TestRetryBudgetLimitsRetriesAndRefills(t *testing.T) {
 		bubble(t, "one "+name, func(t *testing.T) {
 			f := newTestService(t, nil, servers(bad, 1)...)
 			if n, failed := run(f); failed != 0 || n > 1.1 {
-				t.Errorf("%d calls failed, with %.2f requests per call; want 0 and at most 1.1", failed, n)
+				t.Errorf("%d calls failed, with %.2f requests per call; want no failures and at most 1.1 requests per call", failed, n)
 			}
 			f.checkNoLeaks()
 		})
@@ -73,7 +73,7 @@ func TestRetryBudgetLimitsRetriesAndRefills(t *testing.T) {
 			}
 		}
 		if !tried.NoBudget || len(tried.Tries) != 1 || !strings.Contains(tried.Error(), "budget is spent") {
-			t.Errorf("error = %v, want one attempt and a spent retry budget", tried)
+			t.Errorf("request error = %v, want it to report one attempt and an exhausted retry budget", tried)
 		}
 		// The budget refills over time.
 		time.Sleep(20 * time.Second)
@@ -88,7 +88,7 @@ func TestRetryBudgetLimitsRetriesAndRefills(t *testing.T) {
 		f := newTestService(t, nil, append(servers(nil, 9)[:9:9], answer(200))...)
 		f.tr.Attempts = 10
 		if n, failed := run(f); failed != 0 || n != 1 {
-			t.Errorf("%d calls failed, with %.2f requests per call; want 0 and 1", failed, n)
+			t.Errorf("%d calls failed, with %.2f requests per call; want no failures and 1 request per call", failed, n)
 		}
 		f.checkNoLeaks()
 	})

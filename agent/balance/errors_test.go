@@ -25,7 +25,7 @@ func TestErrorSuggestsNextWaitOnlyBeforeFirstView(t *testing.T) {
 		"no instance":   {balance.NoPeersError{Age: time.Second, Err: selector.ErrNoPeers}, false},
 	} {
 		if got := c.err.Error(); strings.Contains(got, "NextWait") != c.want {
-			t.Errorf("%s: Error() = %q; want it to mention NextWait: %v", name, got, c.want)
+			t.Errorf("%s: NoPeersError.Error() = %q; want (text mentions NextWait) = %v", name, got, c.want)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func TestTransportReportsFailuresAndLatency(t *testing.T) {
 		for name, cools := range map[string]bool{"a": false, "b": true, "c": true, "d": false} {
 			s := f.standing(name)
 			if (s.Strikes == 1) != cools || (s.Tier == selector.Cooling) != cools {
-				t.Errorf("peer %s = %+v; want it cooling down after 1 recorded failure: %v", name, s, cools)
+				t.Errorf("state of peer %s = %+v; want (cooling down after 1 recorded failure) = %v", name, s, cools)
 			}
 			if !cools && s.Latency != 40*time.Millisecond {
 				t.Errorf("peer %s: latency %v, want 40ms", name, s.Latency)
@@ -123,14 +123,14 @@ func TestRequestIsNotRetriedAfterContextEnds(t *testing.T) {
 			}
 			var tried *balance.TriedError
 			if errors.As(err, &tried) && len(tried.Tries) != 1 {
-				t.Errorf("another peer was tried: %v", err)
+				t.Errorf("the request was retried after its context ended, want 1 attempt; error: %v", err)
 			}
 			synctest.Wait()
 			if hits := f.takeHits(); len(hits) != c.hits {
 				t.Errorf("requests received = %q, want %d", hits, c.hits)
 			}
 			if got := f.standing("a").Strikes+f.standing("b").Strikes > 0; got != c.blamed {
-				t.Errorf("counted as a peer failure = %v, want %v", got, c.blamed)
+				t.Errorf("the request was recorded as a peer failure = %v, want %v", got, c.blamed)
 			}
 			if closed.n.Load() != 1 {
 				t.Errorf("the request's body was closed %d times, want once", closed.n.Load())
@@ -182,7 +182,7 @@ func TestTryTimeoutLimitsHungPeerButNotSlowBody(t *testing.T) {
 		}
 		hits := strings.Join(f.takeHits(), ",")
 		if strings.Count(hits, "a GET") > 2 {
-			t.Errorf("requests received = %s, want at most 2 at the hung peer a", hits)
+			t.Errorf(`requests received = %s, want at most 2 at the hung peer "a"`, hits)
 		}
 		f.checkNoLeaks()
 	})

@@ -31,7 +31,7 @@ func TestWatchKeepsLastViewWhileAgentIsDown(t *testing.T) {
 		v := w.View()
 		var u *api.UnreachableError
 		if names(w) != "a b" || !errors.As(v.Err, &u) || v.Age() < time.Minute {
-			t.Errorf("after a minute without the agent: peers %q, age %v, error %v; want a b, at least 1m, an *UnreachableError", names(w), v.Age(), v.Err)
+			t.Errorf(`View() after a minute without the agent: peers %q, age %v, error %v; want peers "a b", an age of at least 1m and an *UnreachableError`, names(w), v.Age(), v.Err)
 		}
 		// The backoff doubles from 100 ms to 5 s, and jitter subtracts up to half.
 		if v.Tries < 12 || v.Tries > 36 {
@@ -44,7 +44,7 @@ func TestWatchKeepsLastViewWhileAgentIsDown(t *testing.T) {
 		a.up()
 		time.Sleep(5*time.Second + time.Millisecond)
 		if v := w.View(); v.Err != nil || v.Tries != 0 || v.Age() > 5*time.Second {
-			t.Errorf("after the agent returned: Err = %v, Tries = %d; want a fresh view with nil and 0", v.Err, v.Tries)
+			t.Errorf("View() after the agent returned: Err = %v, Tries = %d; want a fresh view with no error and Tries = 0", v.Err, v.Tries)
 		}
 		synctest.Wait()
 		expect(t, "OnChange calls", strings.Join(updates, ", "), "2 false, 2 true, 2 false")
@@ -64,12 +64,12 @@ func TestHungAgentIsTreatedAsUnreachable(t *testing.T) {
 		})
 		time.Sleep(45 * time.Second)
 		if v := w.View(); names(w) != "a" || v.Err == nil || v.Age() < 40*time.Second {
-			t.Errorf("while the agent hangs: peers %q, age %v, error %v; want a, at least 40s, an error", names(w), v.Age(), v.Err)
+			t.Errorf(`View() while the agent hangs: peers %q, age %v, error %v; want peer "a", an age of at least 40s and an error`, names(w), v.Age(), v.Err)
 		}
 		a.change(func() { a.intercept = nil; a.index++; a.peers = []string{"b"} })
 		time.Sleep(20 * time.Second)
 		if v := w.View(); names(w) != "b" || v.Err != nil {
-			t.Errorf("after the agent recovered: peers %q, error %v; want b and nil", names(w), v.Err)
+			t.Errorf(`View() after the agent recovered: peers %q, error %v; want peer "b" and no error`, names(w), v.Err)
 		}
 	})
 }
@@ -88,7 +88,7 @@ func TestWatchWaitsForRestartedAgentToSettle(t *testing.T) {
 		a.restart("2", 1)
 		time.Sleep(500 * time.Millisecond)
 		if v := w.View(); names(w) != "a b c" || v.Err == nil || !strings.Contains(v.Err.Error(), "restarted") || v.Instance != "1" {
-			t.Errorf("restarted agent lists no peers: view %q, %v; want a b c and a restart error", names(w), v.Err)
+			t.Errorf(`View() while the restarted agent lists no peers: peers %q, error %v; want the previous peers "a b c" and an error that says "restarted"`, names(w), v.Err)
 		}
 		a.set("b", "c")
 		time.Sleep(500 * time.Millisecond)
@@ -96,11 +96,11 @@ func TestWatchWaitsForRestartedAgentToSettle(t *testing.T) {
 		a.set("a", "b", "c", "d")
 		synctest.Wait()
 		if v := w.View(); names(w) != "a b c d" || v.Err != nil || v.Instance != "2" {
-			t.Errorf("restarted agent lists all peers: view %q, %v; want a b c d from the new agent", names(w), v.Err)
+			t.Errorf(`View() once the restarted agent lists all peers: peers %q, error %v; want peers "a b c d" from the new agent and no error`, names(w), v.Err)
 		}
 		synctest.Wait()
 		if least != 3 {
-			t.Errorf("the smallest view had %d peers, want 3", least)
+			t.Errorf("the shortest peer list passed to OnChange had %d peers, want 3", least)
 		}
 		// From now on, removals take effect immediately.
 		a.set("a", "d")
@@ -119,12 +119,12 @@ func TestWatchWaitsForRestartedAgentToSettle(t *testing.T) {
 		a.restart("4", 1)
 		time.Sleep(time.Minute)
 		if v := w.View(); names(w) != "a" || v.Err == nil || !strings.Contains(v.Err.Error(), "joined: fail") {
-			t.Errorf("before the agent joined: view %q, %v; want a and a not-joined error", names(w), v.Err)
+			t.Errorf(`View() before the restarted agent joined: peers %q, error %v; want the previous peer "a" and an error that says "joined: fail"`, names(w), v.Err)
 		}
 		a.change(func() { a.joined = "pass" })
 		time.Sleep(2 * time.Second)
 		if v := w.View(); names(w) != "" || v.Err != nil {
-			t.Errorf("after the agent joined without instances: view %q, %v; want it empty and no error", names(w), v.Err)
+			t.Errorf("View() after the agent joined without instances: peers %q, error %v; want no peers and no error", names(w), v.Err)
 		}
 	})
 }
@@ -173,7 +173,7 @@ func TestWatchDoesNotBusyPollWithoutKeepAlive(t *testing.T) {
 		synctest.Wait()
 		expect(t, "after a change", names(w), "b")
 		if n := a.requestCount("status") + a.requestCount("read") + a.requestCount("wait"); n > 20 || w.View().Err != nil {
-			t.Errorf("%d requests in a minute, error %v; want at most 20 and nil", n, w.View().Err)
+			t.Errorf("the Watch sent %d requests in a minute and has the error %v; want at most 20 requests and no error", n, w.View().Err)
 		}
 	})
 }

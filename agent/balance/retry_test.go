@@ -72,7 +72,7 @@ func TestRetryDependsOnMethodBodyAndFailure(t *testing.T) {
 			}
 			wrongPeer := len(hits) > 0 && hits[0][0] != 'c'
 			if c.first == nil && (err != nil || wrongPeer) {
-				t.Errorf("after a refused connection: requests %q, error %v; want a successful retry at c", hits, err)
+				t.Errorf(`after a refused connection: requests received %q, error %v; want a successful retry at peer "c"`, hits, err)
 			}
 			if closed.Reader != nil && closed.n.Load() != 1 {
 				t.Errorf("the request's body was closed %d times, want once", closed.n.Load())
@@ -160,7 +160,7 @@ func TestKeyMovesToAnotherPeerOnlyAfterRetryableStatus(t *testing.T) {
 				t.Fatal(err)
 			}
 			if moved := p.Name != "a"; moved != c.moves {
-				t.Errorf("the key maps to peer %s after the requests %q; want a peer other than a: %v", p.Name, f.takeHits(), c.moves)
+				t.Errorf(`the key maps to peer %s after the requests %q; want (key moved away from peer "a") = %v`, p.Name, f.takeHits(), c.moves)
 			}
 			f.checkNoLeaks()
 		})
@@ -192,7 +192,7 @@ func TestRetryStatusOptionSelectsWhichResponsesAreRetried(t *testing.T) {
 			}
 			strikes := f.standing("a").Strikes + f.standing("b").Strikes
 			if blamed := strikes > 0; blamed != c.blamed {
-				t.Errorf("recorded peer failures = %d; want more than 0: %v", strikes, c.blamed)
+				t.Errorf("recorded peer failures = %d; want (failures > 0) = %v", strikes, c.blamed)
 			}
 			f.checkNoLeaks()
 		})

@@ -107,7 +107,7 @@ func TestTransportPreservesHostAndURL(t *testing.T) {
 		req.URL.Host = "10.1.0.1"
 		body, err = f.send(req)
 		if err != nil || body != "web /path?q=1" || f.takeHits()[0] != "a GET" {
-			t.Errorf("request to an IP address = %q, %v; want it sent directly to a", body, err)
+			t.Errorf(`request to an IP address = %q, %v; want it sent directly to peer "a"`, body, err)
 		}
 		f.checkNoLeaks()
 	})
@@ -257,7 +257,7 @@ func TestDefaultTransportUsesServiceAsTLSName(t *testing.T) {
 			}
 			resp.Body.Close()
 		} else if got := <-names; got != "web" || err == nil || !strings.Contains(err.Error(), "certificate") {
-			t.Errorf("TLS server name = %q, error %v; want web and a certificate error", got, err)
+			t.Errorf(`TLS server name = %q, error %v; want the name "web" and a certificate error`, got, err)
 		}
 		tr.CloseIdleConnections()
 		w.Close()

@@ -78,7 +78,7 @@ func TestLoadStaysSpreadWhenAllAreUnhealthy(t *testing.T) {
 	} {
 		got := simulate(t, selector.Fastest, f)
 		if got.P99 > 100*time.Millisecond || got.Failed > f.Errors || got.Tries > 1.12 || got.Spread > 2 {
-			t.Errorf("%s: got %+v, want p99 <= 100ms, no extra failures, tries <= 1.12 and spread <= 2", f.Name, got)
+			t.Errorf("fault %s: simulation result = %+v, want P99 <= 100ms, Failed <= the injected error rate, Tries <= 1.12 and Spread <= 2", f.Name, got)
 		}
 	}
 }

@@ -84,7 +84,7 @@ func TestWatchFollowsChangesWithBlockingReads(t *testing.T) {
 			turns[p.Name]++
 		}
 		if turns["a"] != 5 || turns["b"] != 5 {
-			t.Errorf("picks = %v, want 5 each for a and b", turns)
+			t.Errorf(`selections per peer = %v, want 5 each for "a" and "b"`, turns)
 		}
 		a.set("b", "c")
 		synctest.Wait()
@@ -127,7 +127,7 @@ func TestPicksFailUntilAnInstanceIsEligible(t *testing.T) {
 			time.AfterFunc(time.Hour, func() { a.set("b") })
 			p, err := w.NextWait(t.Context())
 			if err != nil || p.Name != "b" || time.Since(back) != 0 {
-				t.Errorf("NextWait = %s, %v, %v after b appeared; want b immediately", p.Name, err, time.Since(back))
+				t.Errorf(`NextWait returned peer %s and error %v, %v after peer "b" appeared; want peer "b" immediately`, p.Name, err, time.Since(back))
 			}
 		}
 	})
@@ -177,12 +177,12 @@ func TestWatchKeepsViewAfterInvalidResponse(t *testing.T) {
 				a.up()
 				time.Sleep(10 * time.Second)
 				if v := w.View(); names(w) != "a b" || v.Err == nil {
-					t.Errorf("view after an invalid response = %q, %v; want a b and an error", names(w), v.Err)
+					t.Errorf(`View() after an invalid response: peers %q, error %v; want the previous peers "a b" and an error`, names(w), v.Err)
 				}
 				a.change(func() { a.intercept = nil; a.peers = []string{"b"} })
 				time.Sleep(6 * time.Second)
 				if v := w.View(); names(w) != "b" || v.Err != nil {
-					t.Errorf("view after the agent recovered = %q, %v; want b and nil", names(w), v.Err)
+					t.Errorf(`View() after the agent recovered: peers %q, error %v; want peer "b" and no error`, names(w), v.Err)
 				}
 			})
 		})
@@ -217,7 +217,7 @@ func TestWatchPollsSlowlyIfReadsCannotBlock(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				expect(t, "five seconds after a change", names(w), "b")
 				if n := a.requestCount("status") + a.requestCount("read") + a.requestCount("wait"); n > 120 || w.View().Err != nil {
-					t.Errorf("%d requests in a minute, error %v; want at most 120 and nil", n, w.View().Err)
+					t.Errorf("the Watch sent %d requests in a minute and has the error %v; want at most 120 requests and no error", n, w.View().Err)
 				}
 			})
 		})
@@ -251,7 +251,7 @@ func TestWatchAppliesTagsZoneAndPolicy(t *testing.T) {
 			t.Errorf("picks with an unmatched tag = %s, want an error that none is eligible", got)
 		}
 		if got := turns(func(c *balance.Config) { c.Policy = selector.ByKey }); !strings.Contains(got, ":6]") {
-			t.Errorf("picks by key = %s, want all 6 at one peer", got)
+			t.Errorf("selections for one key = %s, want the same peer all 6 times", got)
 		}
 		expect(t, "by zone", turns(func(c *balance.Config) {
 			c.ZoneTag = "zone"
@@ -326,7 +326,7 @@ func TestCloseInterruptsReadAndUnblocksWaiters(t *testing.T) {
 			t.Errorf("Close took %v, want no delay", d)
 		}
 		if p, err := w.Next(); err != nil || p.Name != "a" {
-			t.Errorf("Next after Close = %v, %v; want peer a from the last view", p, err)
+			t.Errorf(`Next after Close = %v, %v; want peer "a" from the last view`, p, err)
 		}
 		a.down()
 		w = a.watch(nil)

@@ -94,7 +94,7 @@ func checkAssign(t *testing.T, seed uint64, shards, hosts int) {
 				moving = append(moving, s)
 			}
 			if gone != shard.None && before.Owner[s] == gone && owner != backups[s] {
-				t.Fatalf("seed %d, step %d: shard %d goes to %s, not to its backup %s", seed, step, s, owner, backups[s])
+				t.Fatalf("seed %d, step %d: Assign gave the departed owner's shard %d to %s, want the shard's backup %s", seed, step, s, owner, backups[s])
 			}
 			if len(f.candidates) > 1 && (a.Backup[s] == shard.None || a.Backup[s] == a.Owner[s]) {
 				t.Fatalf("seed %d, step %d: shard %d has no backup", seed, step, s)
@@ -108,7 +108,7 @@ func checkAssign(t *testing.T, seed uint64, shards, hosts int) {
 			for _, to := range []int{shard.None, a.Owner[s]} {
 				f.move(s, to)
 				if i%(1+len(moving)/4) == 0 && !slices.Equal(shard.Assign(f.shards, f.candidates).Owner, a.Owner) {
-					t.Fatalf("seed %d, step %d: the owners change while shard %d moves", seed, step, s)
+					t.Fatalf("seed %d, step %d: Assign returned different owners while shard %d was moving, want a stable assignment", seed, step, s)
 				}
 			}
 		}
@@ -124,6 +124,6 @@ func TestAssignResolvesConflictsByHigherFence(t *testing.T) {
 		{ID: "b", Draining: true, Owned: []api.Owned{{Shard: 0, Fence: 8}, {Shard: -1, Fence: 9}}},
 	})
 	if s := fmt.Sprint(got); s != "{[1 0] [1 0] [0 1]}" {
-		t.Errorf("Assign = %s, want each shard to stay with its higher fence, although all candidates are draining", s)
+		t.Errorf("Assign = %s, want each shard to stay with the candidate that has the higher fencing token, although all candidates are draining", s)
 	}
 }

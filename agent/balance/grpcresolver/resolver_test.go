@@ -206,7 +206,7 @@ func TestResolverFollowsServersLeavingAndReturning(t *testing.T) {
 	back := time.Now()
 	r := <-waiting
 	if r.err != nil || r.at != b.at {
-		t.Errorf("the waiting RPC = %s, %v; want a response from b", r.at, r.err)
+		t.Errorf(`the waiting RPC was served by %s with error %v, want a response from server "b"`, r.at, r.err)
 	}
 	t.Logf("who waited was served %v after somebody was back", r.took.Sub(back))
 	answers(t, conn, b)
@@ -259,7 +259,7 @@ func TestRPCsAreUnavailableUntilAgentStarts(t *testing.T) {
 	}
 	a.startAgent()
 	if at, err := ask(t.Context(), conn, grpc.WaitForReady(true)); err != nil || at != b.at {
-		t.Errorf("WaitForReady RPC = %s, %v; want a response from b", at, err)
+		t.Errorf(`the WaitForReady RPC was served by %s with error %v, want a response from server "b"`, at, err)
 	}
 }
 
@@ -305,14 +305,14 @@ func TestTargetsResolveOrExplainTheError(t *testing.T) {
 			conn.Close()
 		}
 		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v, want %q", target, err, want)
+			t.Errorf("gRPC target %s: error = %v, want it to contain %q", target, err, want)
 		}
 		if err != nil && strings.Contains(err.Error(), "u:p@") {
 			t.Errorf("the error repeats the password: %v", err)
 		}
 	}
 	if resolver.Get(grpcresolver.Scheme) == nil {
-		t.Error("the scheme is not registered")
+		t.Error("resolver.Get(grpcresolver.Scheme) = nil, want the resolver registered with gRPC")
 	}
 }
 

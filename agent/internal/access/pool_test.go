@@ -26,7 +26,7 @@ func TestOneUserCannotTakeAllSlots(t *testing.T) {
 	}
 	p.ForceAcquire(User{UID: 1002})
 	if p.InUse() != 65 || p.CanAcquire(User{IsOperator: true}) {
-		t.Errorf("InUse() = %d, want 65 and no free slot", p.InUse())
+		t.Errorf("after ForceAcquire on a full pool: InUse() = %d, want 65 and CanAcquire false even for an operator", p.InUse())
 	}
 	for range 8 {
 		p.Release(User{UID: 0, IsOperator: true})
@@ -53,7 +53,7 @@ func TestReleasedSlotIsFreeAgain(t *testing.T) {
 	u := User{UID: 1000}
 	for range 3 {
 		if !p.TryAcquire(u) || p.TryAcquire(u) {
-			t.Fatal("want TryAcquire to give one user exactly 1 of 2 slots")
+			t.Fatal("two TryAcquire calls by one user on a pool of 2 slots did not return true and then false")
 		}
 		p.Release(u)
 	}

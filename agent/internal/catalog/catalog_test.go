@@ -110,7 +110,7 @@ func TestIncrementalCatalogMatchesRebuiltOne(t *testing.T) {
 		now := c.State()
 		fresh := w.catalog().State()
 		if got, want := formatState(now), formatState(fresh); got != want {
-			t.Fatalf("step %d:\ngot  %s\nwant %s", step, got, want)
+			t.Fatalf("step %d: the incremental catalog differs from a rebuilt catalog:\ngot  %s\nwant %s", step, got, want)
 		}
 		for _, name := range []string{"api", "db", "web"} {
 			a := old.Find(name)
@@ -174,13 +174,13 @@ func TestNextDropsIneligibleInstancesImmediately(t *testing.T) {
 		return strings.Join(slices.Compact(out), " ")
 	}
 	if got := turns("") + ", " + turns("web"); got != "a b c, a b c" {
-		t.Errorf("selected members, instances = %s; want a b c, a b c", got)
+		t.Errorf(`hosts selected by Next (without a service, then for web) = %s; want "a b c, a b c"`, got)
 	}
 	w.set(cluster.Member{Name: "b", Instance: 2, State: cluster.Suspect, Services: web})
 	w.set(cluster.Member{Name: "c", Instance: 3, State: cluster.Alive, Services: []cluster.Service{{Name: "web", Health: "critical"}}})
 	w.publish()
 	if got := turns("") + ", " + turns("web"); got != "a c, a" {
-		t.Errorf("with b suspect and web critical on c: selected members, instances = %s; want a c, a", got)
+		t.Errorf(`with host b suspect and web critical on host c: hosts selected by Next (without a service, then for web) = %s; want "a c, a"`, got)
 	}
 	if s := c.State(); !s.Find("web").AnyEligible() || s.Find("").EligibleCount() != 2 {
 		t.Errorf("web in rotation = %v, eligible members = %d; want true and 2", s.Find("web").AnyEligible(), s.Find("").EligibleCount())
@@ -223,7 +223,7 @@ func TestFailingZoneDoesNotOverloadLastInstance(t *testing.T) {
 			}
 		}
 		if got != want {
-			t.Errorf("%s: member a was selected in %d of 30 calls, want %d", policy, got, want)
+			t.Errorf(`%s: member "a" was selected in %d of 30 calls, want %d`, policy, got, want)
 		}
 	}
 }
@@ -283,7 +283,7 @@ func TestSelectionStaysEvenWhenMembersAreExcluded(t *testing.T) {
 		got[n.Peers[0].Name]++
 	}
 	if want := map[string]int{"n0": 8, "n2": 8, "n3": 8}; !maps.Equal(got, want) {
-		t.Errorf("picks = %v, want %v", got, want)
+		t.Errorf("selection counts = %v, want %v", got, want)
 	}
 	q.Explain = true
 	n, err := c.Next(q)

@@ -69,7 +69,7 @@ func TestFlapDampedInstanceBecomesEligibleWhenLastHealthyInstanceFails(t *testin
 	w.publish()
 	after := reread(t, c, "web", before)
 	if before.Instances[1].Eligible || !after.Instances[1].Eligible || after.Eligible != 1 {
-		t.Errorf("before: %+v\nafter: %+v\nwant the damped instance to become the only eligible one", before, after)
+		t.Errorf("service before the healthy host failed: %+v\nafter: %+v\nwant the instance on the flapping host to become the only eligible instance", before, after)
 	}
 }
 
@@ -91,10 +91,10 @@ func TestSuspectHostFindsItsOwnShard(t *testing.T) {
 		c := w.catalog()
 		next, err := c.Next(api.NextQuery{Service: "work", Key: key})
 		if err != nil || next.Policy != api.PolicyOwner || next.Peers[0].Name != "a" {
-			t.Errorf("with member b %s: got %+v, %v; want member a as the shard owner", other, next, err)
+			t.Errorf(`Next by key while member "b" is %s = %+v, %v; want member "a", which owns the shard`, other, next, err)
 		}
 		if listed := reread(t, c, "work", api.ServiceGroup{}).Instances[0]; !listed.Eligible || listed.Damped {
-			t.Errorf("b is %s: listed instance = %+v, want it eligible and not damped", other, listed)
+			t.Errorf(`while member "b" is %s: listed instance = %+v, want it eligible and not marked as flapping (damped)`, other, listed)
 		}
 	}
 }

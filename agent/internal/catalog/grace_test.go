@@ -132,6 +132,6 @@ func TestFlapDampedHostIsPreferredToRestartingHost(t *testing.T) {
 	w.publish()
 	next, err := c.Next(api.NextQuery{Service: "web", Count: 2})
 	if err != nil || len(next.Peers) != 1 || next.Peers[0].Name != "b" {
-		t.Errorf("Next = %+v, %v; want only b", next.Peers, err)
+		t.Errorf(`Next = %+v, %v; want only the flapping host "b"`, next.Peers, err)
 	}
 }

@@ -46,13 +46,13 @@ func TestEmptySelectionErrorFitsOneLine(t *testing.T) {
 	w.publish()
 	var p *api.Problem
 	if _, err := w.catalog().Next(api.NextQuery{}); !errors.As(err, &p) || p.Kind() != api.KindNoPeers || p.Detail != "no member is in rotation: 1 draining (a)" {
-		t.Errorf("Next with all members drained = %v, want a no-peers problem that names a", err)
+		t.Errorf(`Next with all members drained = %v, want a no-peers error that names member "a"`, err)
 	}
 	w.set(cluster.Member{Name: "a", Instance: 1, State: cluster.Alive, Draining: true, Services: []cluster.Service{{Name: "web"}, {Name: "web", ID: "web-2"}}})
 	w.set(cluster.Member{Name: "b", Instance: 2, State: cluster.Alive})
 	w.publish()
 	if _, err := w.catalog().Next(api.NextQuery{Service: "web"}); !errors.As(err, &p) || p.Detail != "instances of web: 2 draining (a)" {
-		t.Errorf("Next with two drained instances on one host = %v, want a problem that names a once", err)
+		t.Errorf(`Next with two drained instances on one host = %v, want an error that names host "a" once`, err)
 	}
 }
 

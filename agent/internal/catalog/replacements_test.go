@@ -57,7 +57,7 @@ func TestPassingInstanceIsPreferredToWarningAfterBothAgentsStop(t *testing.T) {
 		w.publish()
 		for range 4 {
 			if got, err := c.Next(api.NextQuery{Service: "web"}); err != nil || got.Peers[0].Name != "c" {
-				t.Errorf("members are %s: Next = %v, %v; want the passing instance on c", state, got.Peers, err)
+				t.Errorf(`while the members are %s: Next = %v, %v; want the passing instance on member "c"`, state, got.Peers, err)
 			}
 		}
 	}

@@ -49,11 +49,11 @@ func TestConsulDefinitionsMatchPeerEquivalents(t *testing.T) {
 		got, _, warnings, err := input{files: confD("a.yaml", c.consul)}.load(t)
 		said := strings.Join(warnings, "\n")
 		if err != nil || (said == "") != (c.warning == "") || !strings.Contains(said, c.warning) || strings.Contains(said, "SECRET") {
-			t.Errorf("%s:\ngot %q, %v\nwant %q", c.consul, warnings, err, c.warning)
+			t.Errorf("loading the Consul definition %s:\ngot warnings %q, error %v\nwant the warning %q, no secret and no error", c.consul, warnings, err, c.warning)
 		}
 		want, _, _, err := input{yaml: "services: [" + c.peer + "]"}.load(t)
 		if err != nil || !reflect.DeepEqual(got.Services, want.Services) {
-			t.Errorf("%s:\ngot  %+v\nwant %+v, %v", c.consul, got.Services, want.Services, err)
+			t.Errorf("loading the Consul definition %s:\ngot services %+v\nwant %+v (error loading the equivalent peer config: %v)", c.consul, got.Services, want.Services, err)
 		}
 	}
 }
@@ -77,7 +77,7 @@ func TestInvalidOrUnsupportedConsulDefinitionsAreRejected(t *testing.T) {
 		input{yaml: text}.load(t) // writes the file
 		_, err := agent.Load(agent.Sources{File: "etc/peer.yaml"})
 		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "\n") {
-			t.Errorf("%s:\ngot  %s\nwant %s", text, got, want)
+			t.Errorf("Load of the config %s:\ngot error %s\nwant one line containing %s", text, got, want)
 		}
 	}
 }
@@ -106,7 +106,7 @@ func TestConsulKeyInServiceWarnsThatCheckDefaultsChange(t *testing.T) {
 		_, _, warnings, err := input{yaml: text}.load(t)
 		got := strings.Join(warnings, "\n")
 		if err != nil || (got == "") != (want == "") || !strings.Contains(got, want) {
-			t.Errorf("%s:\ngot  %s, %v\nwant %s", text, got, err, want)
+			t.Errorf("loading the config %s:\ngot warnings %s, error %v\nwant the warning %s", text, got, err, want)
 		}
 	}
 }
@@ -118,6 +118,6 @@ func TestDoctorReportsConsulDefaultsAsNoteNotFinding(t *testing.T) {
 	findings := fmt.Sprint(d.Findings)
 	const text = "Consul's defaults"
 	if !strings.Contains(fmt.Sprint(d.Notes), text) || strings.Contains(findings, text) || !strings.Contains(findings, "it has a variable") {
-		t.Errorf("findings %s\nnotes %v\nwant Consul's defaults only in the notes, and the variable in the findings", findings, d.Notes)
+		t.Errorf("Diagnose findings = %s\nnotes = %v\nwant \"Consul's defaults\" only in the notes, and \"it has a variable\" in the findings", findings, d.Notes)
 	}
 }

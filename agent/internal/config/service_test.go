@@ -49,10 +49,10 @@ func TestCheckSettingsNeverRevealHeaderValues(t *testing.T) {
 		shown, err := e.YAML()
 		said := fmt.Sprint(wrong, e.Config.Warnings())
 		if err != nil || !strings.Contains(said, c.says) || strings.Contains(fmt.Sprint(said, e.Values, string(shown)), "SECRET") {
-			t.Errorf("%s: messages = %s, want %q and no secret; printed settings = %s, %v", c.keys, said, c.says, shown, err)
+			t.Errorf("Load with the check settings %s: errors and warnings = %s, want %q and no secret in any output; YAML() = %s, %v", c.keys, said, c.says, shown, err)
 		}
 		if got := e.Config.Services[0].Checks[0].Header; c.want != nil && (said != "<nil> []" || !reflect.DeepEqual(*got, c.want)) {
-			t.Errorf("%s: header = %v with the messages %s, want %v and none", c.keys, got, said, c.want)
+			t.Errorf("Load with the check settings %s: Header = %v, errors and warnings = %s; want Header %v and no errors or warnings", c.keys, got, said, c.want)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func TestAdvancedYAMLMatchesPlainEquivalent(t *testing.T) {
 		got, _, warnings, err := input{yaml: c.yaml}.load(t)
 		want, _, _, _ := input{yaml: c.plain}.load(t)
 		if err != nil || warnings != nil || !reflect.DeepEqual(got, want) || reflect.DeepEqual(want, agent.Config{}) {
-			t.Errorf("%.200q: %v, %q\ngot  %+v\nwant %+v", c.yaml, err, warnings, got, want)
+			t.Errorf("loading the YAML %.200q: error %v, warnings %q, want neither\ngot config %+v\nwant %+v", c.yaml, err, warnings, got, want)
 		}
 	}
 }

@@ -32,7 +32,7 @@ func TestIndexIncreasesOnlyWhenDataChanges(t *testing.T) {
 		for i, p := range paths {
 			now := get(t, h, p).index
 			if now < last[p] || (now > last[p]) != moves[i] {
-				t.Errorf("%s: the index of %s went from %d to %d, want an increase: %v", what, p, last[p], now, moves[i])
+				t.Errorf("%s: X-Consul-Index of %s went from %d to %d; want (index increased) = %v", what, p, last[p], now, moves[i])
 			}
 			last[p] = now
 		}

@@ -77,7 +77,7 @@ func TestResponsesHaveConsulsJSONFormat(t *testing.T) {
 		"health/state/warning?pretty=": `[]`,
 	} {
 		if r := get(t, h, path); r.status != 200 || r.body != compactJSON(t, want) {
-			t.Errorf("%s: got %d\n%swant\n%s", path, r.status, r.body, compactJSON(t, want))
+			t.Errorf("GET %s returned status %d and the body\n%swant status 200 and\n%s", path, r.status, r.body, compactJSON(t, want))
 		}
 	}
 	var all []struct {
@@ -92,7 +92,7 @@ func TestResponsesHaveConsulsJSONFormat(t *testing.T) {
 	}
 	var self map[string]map[string]any
 	if err := json.Unmarshal([]byte(get(t, h, "agent/self").body), &self); err != nil || self["Config"]["Datacenter"] != "peer" || self["Config"]["NodeName"] != "a" {
-		t.Errorf("agent/self = %v, %v; want datacenter peer and node a", self, err)
+		t.Errorf(`GET agent/self = %v, %v; want datacenter "peer" and node "a"`, self, err)
 	}
 	if c := self["Config"]; c["Version"] != "1.8.0" || c["PeerVersion"] != "1.2.3" {
 		t.Errorf("agent/self Config = %v, want Version 1.8.0 (for Nomad) and PeerVersion 1.2.3", c)
@@ -112,7 +112,7 @@ func TestServiceNamesWithSlashesOrDotsAreReadable(t *testing.T) {
 		for _, path := range []string{"health/service/", "catalog/service/", "agent/service/"} {
 			path += (&url.URL{Path: name}).EscapedPath()
 			if r := get(t, handlerOf(f, unlimitedWaiting), path); r.status != 200 || !strings.Contains(r.body, `ID":"`+name+`"`) {
-				t.Errorf("%s: got %d %s, want 200 with the instance", path, r.status, r.body)
+				t.Errorf("GET %s = %d %s, want 200 and a body that lists the instance", path, r.status, r.body)
 			}
 		}
 	}
@@ -170,7 +170,7 @@ func TestReadsFailBeforeJoin(t *testing.T) {
 	for _, path := range []string{"health/service/web", "health/service/web?index=7", "catalog/services", "catalog/nodes", "health/state/any"} {
 		r := get(t, h, path)
 		if r.status != 503 || r.body != "No cluster leader: none of 2 seeds answers\n" || r.header.Get("X-Consul-KnownLeader") != "false" {
-			t.Errorf("%s: got %d %s, want 503 No cluster leader", path, r.status, r.body)
+			t.Errorf(`GET %s before the agent joined = %d %s, want 503 "No cluster leader"`, path, r.status, r.body)
 		}
 	}
 	if r := get(t, h, "status/leader"); r.body != "\"\"\n" {
@@ -216,7 +216,7 @@ func TestInvalidOrUnsupportedRequestsAreRejected(t *testing.T) {
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, httptest.NewRequest(http.MethodPut, path, strings.NewReader("{}")))
 		if w.Code != http.StatusMethodNotAllowed || w.Header().Get("Allow") != "GET, HEAD" {
-			t.Errorf("PUT %s: got %d, Allow %q; want 405 and GET, HEAD", path, w.Code, w.Header().Get("Allow"))
+			t.Errorf(`PUT %s returned status %d and Allow %q, want 405 and Allow "GET, HEAD"`, path, w.Code, w.Header().Get("Allow"))
 		}
 	}
 }

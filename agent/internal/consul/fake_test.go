@@ -186,7 +186,7 @@ func getContext(t testing.TB, ctx context.Context, h http.Handler, path string) 
 			t.Errorf("%s: X-Consul-Index = %q, want a positive number", path, w.Header().Get("X-Consul-Index"))
 		}
 		if !json.Valid(w.Body.Bytes()) || w.Header().Get("Content-Type") != "application/json" {
-			t.Errorf("%s: got %s %q, want JSON", path, w.Header().Get("Content-Type"), r.body)
+			t.Errorf("GET %s returned Content-Type %s and body %q, want valid application/json", path, w.Header().Get("Content-Type"), r.body)
 		}
 	}
 	return r

@@ -103,10 +103,10 @@ func checkRead(t *testing.T, h http.Handler, s string) {
 	h.ServeHTTP(w, req)
 	runtime.ReadMemStats(&after)
 	if n := after.TotalAlloc - before.TotalAlloc; n > maxAllocated {
-		t.Errorf("%q: allocates %d MB, more than maxAllocated", s, n>>20)
+		t.Errorf("request %q allocated %d MB, want at most maxAllocated", s, n>>20)
 	}
 	if dc := u.Query().Get("dc"); w.Code == http.StatusInternalServerError && (dc == "" || dc == "peer") {
-		t.Errorf("%q: 500 %s, want 500 only for an unknown datacenter", s, w.Body) // Consul uses 500 only for an unknown datacenter
+		t.Errorf("request %q returned status 500 and body %s, want 500 only for an unknown datacenter", s, w.Body) // Consul uses 500 only for an unknown datacenter
 	}
 	if strings.HasPrefix(path.Clean(u.Path), "/v1/agent/health/") || strings.HasPrefix(u.Path, "/v1/agent/health/") {
 		return // these routes report health in the status code
@@ -115,20 +115,20 @@ func checkRead(t *testing.T, h http.Handler, s string) {
 	case http.StatusOK:
 		index, err := strconv.ParseUint(w.Header().Get("X-Consul-Index"), 10, 64)
 		if err != nil || index == 0 || !json.Valid(w.Body.Bytes()) {
-			t.Errorf("%q: index %d, %v: %s; want a positive index and valid JSON", s, index, err, w.Body)
+			t.Errorf("request %q returned X-Consul-Index %d (parse error %v) and body %s, want a positive index and valid JSON", s, index, err, w.Body)
 		}
 		if filter := u.Query().Get("filter"); filter != "" {
 			tree, _ := bexpr.Parse("", []byte(filter))
 			if n := countInstructions(t, tree); n > 1000 {
-				t.Errorf("%q: runs %d instructions for each byte of a field, want at most 1000", s, n)
+				t.Errorf("request %q: the accepted filter runs %d regexp instructions per input byte, want at most 1000", s, n)
 			}
 		}
 	case http.StatusBadRequest, http.StatusNotFound, http.StatusMethodNotAllowed, http.StatusInternalServerError, http.StatusNotImplemented:
 		if b := w.Body.Bytes(); len(b) < 5 || slices.Index(b, '\n') != len(b)-1 {
-			t.Errorf("%q: %d %q, want a one-line error message", s, w.Code, b)
+			t.Errorf("request %q returned status %d and body %q, want a one-line error message", s, w.Code, b)
 		}
 	default:
-		t.Errorf("%q: unexpected status %d %s", s, w.Code, w.Body)
+		t.Errorf("request %q returned status %d and body %s, want status 200, 400, 404, 405, 500 or 501", s, w.Code, w.Body)
 	}
 }
 

@@ -44,7 +44,7 @@ func TestFilterSizeIsBounded(t *testing.T) {
 	} {
 		began := time.Now()
 		if r := get(t, h, "catalog/nodes?filter="+url.QueryEscape(tt.filter)); r.status != tt.want {
-			t.Errorf("%s: got %d after %v, want %d: %.100s", tt.name, r.status, time.Since(began), tt.want, r.body)
+			t.Errorf("GET catalog/nodes with a filter (%s) returned status %d after %v, want %d; body: %.100s", tt.name, r.status, time.Since(began), tt.want, r.body)
 		}
 	}
 }

@@ -62,7 +62,7 @@ func TestChecksHaveConsulsDefaults(t *testing.T) {
 		answer := h.put("service/register", `{"Name":"web","Port":80,"Check":`+check+`}`)
 		want.ID = "service:web"
 		if got, _ := h.Service("web"); !reflect.DeepEqual(got.Checks, []checks.Spec{want}) {
-			t.Errorf("%s: %s\ngot  %+v\nwant %+v", check, answer, got.Checks, want)
+			t.Errorf("registering the check %s returned %s\ngot checks %+v\nwant %+v", check, answer, got.Checks, want)
 		}
 	}
 }
@@ -110,10 +110,10 @@ func TestRefusedRegistrationChangesNothing(t *testing.T) {
 	before := h.Services()
 	for rest, want := range refusedRegistrations {
 		if got := h.put("service/register", `{"Name":"web","Port":81,`+rest+`}`); !strings.HasPrefix(got, "400 ") || !strings.Contains(got, want) {
-			t.Errorf("%s: got %s, want 400 with %q", rest, got, want)
+			t.Errorf("PUT service/register with %s = %s, want a 400 containing %q", rest, got, want)
 		}
 		if after := h.Services(); len(after) != 1 || !reflect.DeepEqual(after, before) {
-			t.Fatalf("%s: services = %+v, want them unchanged", rest, after)
+			t.Fatalf("after the rejected registration with %s: services = %+v, want them unchanged", rest, after)
 		}
 	}
 }
@@ -134,7 +134,7 @@ func TestInvalidTaggedAddressesAreIgnored(t *testing.T) {
 		h := newTestHost(t)
 		got := h.put("service/register", `{"Name":"web","Port":80,"TaggedAddresses":`+tagged+`}`)
 		if s, _ := h.Service("web"); got != "200 " || s.TaggedAddresses != nil || !strings.Contains(h.log.String(), "TaggedAddresses") {
-			t.Errorf("%s: got %s, %+v, and the log %s; want 200, no tagged addresses and a log line about them", tagged, got, s, &h.log)
+			t.Errorf("registering TaggedAddresses %s: response %s, service %+v, log %s; want 200, and the addresses dropped and logged", tagged, got, s, &h.log)
 		}
 	}
 }
@@ -144,12 +144,12 @@ func TestUnusualNotesAndLongReasonsAreAccepted(t *testing.T) {
 	h.put("service/register", `{"Name":"web","Port":80,"Check":{"TTL":"1h"}}`)
 	got := h.put("check/pass/service:web?note=load=1;5", "")
 	if st, _ := h.Checks().Status("web"); got != "200 " || st.Output != "load=1;5" {
-		t.Errorf("a note with a semicolon: got %s, %+v; want 200 and the whole note", got, st)
+		t.Errorf(`PUT check/pass with a semicolon in the note: response %s, check status %+v; want 200 and Output "load=1;5"`, got, st)
 	}
 	fits := strings.Repeat("x", 199)
 	got = h.put("service/maintenance/web?enable=true&reason="+fits+"%C3%BCber", "")
 	if s, _ := h.Service("web"); got != "200 " || !s.Draining || s.DrainReason != fits {
-		t.Errorf("a long reason: got %s, %+v; want 200 and a drain with the reason cut to 199 bytes", got, s)
+		t.Errorf("PUT service/maintenance with a long reason: response %s, service %+v; want 200 and a drained service with the reason truncated to 199 bytes", got, s)
 	}
 }
 
@@ -201,7 +201,7 @@ func FuzzRegister(f *testing.F) {
 			services := h.Services()
 			whole := got == "200 " && len(services) == 1 && len(h.Checks().Statuses(services[0].Key())) == len(services[0].Checks)
 			if !whole && (!strings.HasPrefix(got, "400 ") || strings.Count(got, "\n") != 1 || len(services) > 0) {
-				t.Errorf("register = %q with the services %+v; want 200 and a complete service, or a one-line 400 and none", got, services)
+				t.Errorf("PUT service/register = %q, registered services = %+v; want either 200 and one complete service, or a one-line 400 and no service", got, services)
 			}
 		})
 	})

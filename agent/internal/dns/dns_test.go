@@ -295,14 +295,14 @@ func TestQueriesReturnExpectedRecords(t *testing.T) {
 			name, qtype, _ := strings.Cut(query, " ")
 			got, err := exchange(new(mdns.Msg).SetQuestion(mdns.Fqdn(name), mdns.StringToType[qtype]), network, addr)
 			if err != nil {
-				t.Errorf("%s %s: %v", network, query, err)
+				t.Errorf("the DNS query over %s for %s failed: %v", network, query, err)
 				continue
 			}
 			if ours := got.Rcode == mdns.RcodeSuccess || got.Rcode == mdns.RcodeNameError; got.Authoritative != ours {
-				t.Errorf("%s %s: authoritative: %v, want %v", network, query, got.Authoritative, ours)
+				t.Errorf("DNS query over %s for %s: Authoritative = %v, want %v", network, query, got.Authoritative, ours)
 			}
 			if s := formatMsg(got); s != want || got.Truncated {
-				t.Errorf("%s %s: got %s, want %s", network, query, s, want)
+				t.Errorf("DNS query over %s for %s = %s, want %s without truncation", network, query, s, want)
 			}
 		}
 	}
@@ -320,7 +320,7 @@ func TestConsecutiveResponsesRotateHosts(t *testing.T) {
 		first[m.Answer[0].(*mdns.A).A.String()]++
 	}
 	if first["10.0.0.1"] != 5 || first["10.0.0.2"] != 5 {
-		t.Errorf("first addresses of 10 responses = %v, want 5 each", first)
+		t.Errorf("counts of the first address in 10 responses = %v, want each address first 5 times", first)
 	}
 }
 
@@ -333,7 +333,7 @@ func TestLargeResponsesStillSpreadLoad(t *testing.T) {
 		for _, addr := range []string{a, other} {
 			m, err := exchange(new(mdns.Msg).SetQuestion(name+".service.peer.", mdns.TypeSRV), "udp", addr)
 			if err != nil || m.Truncated != (name == "large") || len(m.Extra) > 0 {
-				t.Fatalf("SRV %s = %v, %v; want no additional records, and only large truncated", name, m, err)
+				t.Fatalf(`SRV query for %s = %v, %v; want no additional records, and truncation only for the service "large"`, name, m, err)
 			}
 			first = append(first, m.Answer[0].String())
 		}
@@ -375,7 +375,7 @@ func TestOversizedResponseIsTruncatedConsistently(t *testing.T) {
 				}
 				m.Compress = true // measure the size on the wire
 				if m.Truncated != c.cut || m.Len() > c.most || len(m.Answer) == 0 || (!c.cut && len(m.Answer) != 1000) {
-					t.Errorf("%+v: %d bytes, %d answers, truncated %v; want at most %d bytes, truncated %v", c, m.Len(), len(m.Answer), m.Truncated, c.most, c.cut)
+					t.Errorf("case %+v: the response has %d bytes, %d records and Truncated = %v; want at most %d bytes and Truncated = %v", c, m.Len(), len(m.Answer), m.Truncated, c.most, c.cut)
 				}
 				opt := m.IsEdns0()
 				optNotLast := opt != nil && m.Extra[len(m.Extra)-1] != mdns.RR(opt)
@@ -412,7 +412,7 @@ func TestRecordLimitRotatesWithoutTruncating(t *testing.T) {
 	}{{"huge", mdns.TypeA, 3}, {"huge", mdns.TypeA, 3}, {"crowd", mdns.TypeA, 1 + 3}, {"web", mdns.TypeA, 2}, {"ten", mdns.TypeSRV, 10}} {
 		m := roundTrip(t, s, new(mdns.Msg).SetQuestion(c.name+".service.peer.", c.qtype), true)
 		if len(m.Answer) != c.want || m.Truncated || first[m.Answer[0].String()] {
-			t.Fatalf("%+v: got %s, truncated: %v; want %d records, a new one first, not truncated", c, formatMsg(m), m.Truncated, c.want)
+			t.Fatalf("case %+v: response = %s, Truncated = %v; want %d records, no truncation, and a first record that no earlier response started with", c, formatMsg(m), m.Truncated, c.want)
 		}
 		first[m.Answer[0].String()] = true
 	}
@@ -421,7 +421,7 @@ func TestRecordLimitRotatesWithoutTruncating(t *testing.T) {
 func TestTruncatedResponseKeepsCNAMERecord(t *testing.T) {
 	m := roundTrip(t, dns.Unserved(new(fakeSource)), new(mdns.Msg).SetQuestion("crowd.service.peer.", mdns.TypeA), true)
 	if !m.Truncated || !strings.HasPrefix(formatMsg(m), "NOERROR CNAME large.service.peer. 10.1.") {
-		t.Errorf("got %s, truncated: %v; want a truncated response that starts with the CNAME", formatMsg(m), m.Truncated)
+		t.Errorf("DNS response = %s, Truncated = %v; want a truncated response that starts with the CNAME", formatMsg(m), m.Truncated)
 	}
 }
 

@@ -62,7 +62,7 @@ func TestInvalidNodeNameDoesNotBreakResponse(t *testing.T) {
 		t.Run("", func(t *testing.T) {
 			s := dns.Unserved(sourceWithExtraMember{new(fakeSource), tt.node, tt.addr})
 			if m := roundTrip(t, s, new(mdns.Msg).SetQuestion("web.service.peer.", mdns.TypeSRV), false); len(m.Answer) != tt.want {
-				t.Errorf("%q at %q: got %s, want %d records", tt.node, tt.addr, formatMsg(m), tt.want)
+				t.Errorf("SRV query with an extra node %q at address %q = %s, want %d records", tt.node, tt.addr, formatMsg(m), tt.want)
 			}
 		})
 	}

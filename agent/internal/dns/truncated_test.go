@@ -31,7 +31,7 @@ func TestTruncatedResponsesAreCached(t *testing.T) {
 			time.Sleep(time.Hour)
 			expect("after an hour", 2)
 			if whole := roundTrip(t, s, query, false); len(whole.Answer) != 1000 {
-				t.Errorf("over TCP: %d records, want 1000", len(whole.Answer))
+				t.Errorf("the query over TCP returned %d records, want all 1000", len(whole.Answer))
 			}
 		})
 	}
@@ -43,6 +43,6 @@ func TestTruncatedResponsesStillRotateWithRecordLimit(t *testing.T) {
 	s.Configure("", 40)
 	query := new(mdns.Msg).SetQuestion("large.service.peer.", mdns.TypeA)
 	if a, b := roundTrip(t, s, query, true), roundTrip(t, s, query, true); !a.Truncated || formatMsg(a) == formatMsg(b) {
-		t.Errorf("got %s, and then %s; want two different truncated responses", formatMsg(a), formatMsg(b))
+		t.Errorf("the same query returned %s and then %s, want two different truncated responses", formatMsg(a), formatMsg(b))
 	}
 }

@@ -44,11 +44,11 @@ func FuzzReports(f *testing.F) {
 			dr.compareRedis(d, []cluster.Reach{r}, markRange{5, 6})
 			d.Members = append(d.Members, dr.checkConnectivity(d, api.Status{}, r, clockOffset{}))
 			if _, err := json.Marshal(d.Diagnosis); err != nil {
-				t.Errorf("%q: the diagnosis cannot be sent: %v", report, err)
+				t.Errorf("member report %q: json.Marshal of the diagnosis failed: %v", report, err)
 			}
 			for _, x := range d.Findings {
 				if !slices.Equal(x.About, []string{"b"}) {
-					t.Errorf("report %q: finding %+v, want it to be about b only", report, x)
+					t.Errorf(`member report %q produced the finding %+v, want About to list only member "b"`, report, x)
 				}
 			}
 		}

@@ -22,7 +22,7 @@ func TestSettingsOKNoteIsOmittedAfterAWarning(t *testing.T) {
 		d := DiagnoseHost(t.Context(), Settings{Gossip: cluster.Config{Bind: "127.0.0.1:0"}, Warnings: warnings})
 		praised := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return n.Text == settingsOKNote })
 		if praised != (warnings == nil) {
-			t.Errorf("findings %v, notes %v; want the settings-OK note only without warnings", d.Findings, d.Notes)
+			t.Errorf("DiagnoseHost findings = %v, notes = %v; want settingsOKNote exactly when the settings have no warnings", d.Findings, d.Notes)
 		}
 	}
 }
@@ -36,7 +36,7 @@ func TestIgnoredCAFileIsNoted(t *testing.T) {
 		})
 		noted := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return strings.Contains(n.Text, "remove skip_verify") })
 		if noted != want {
-			t.Errorf("%q: notes %v, want a skip_verify note: %v", query, d.Notes, want)
+			t.Errorf(`Redis URL query %q: doctor notes = %v; want (a note says "remove skip_verify") = %v`, query, d.Notes, want)
 		}
 	}
 }
@@ -59,7 +59,7 @@ func TestMissingPersistenceIsNoted(t *testing.T) {
 		})
 		noted := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return strings.Contains(n.Text, "append-only") && !n.Warning })
 		if noted != tt.want {
-			t.Errorf("%+v: notes %v, want an append-only note: %v", tt, d.Notes, tt.want)
+			t.Errorf(`case %+v: doctor notes = %v; want (a note mentions "append-only") = %v`, tt, d.Notes, tt.want)
 		}
 	}
 }
@@ -76,6 +76,6 @@ func TestPortInUseFixNamesASystemCommand(t *testing.T) {
 
 	d := DiagnoseHost(t.Context(), Settings{Gossip: cluster.Config{Bind: listener.Addr().String()}})
 	if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return strings.HasPrefix(f.Fix, want) }) {
-		t.Errorf("no fix starts with %q: %+v", want, d.Findings)
+		t.Errorf("DiagnoseHost with the port in use suggested no fix that starts with %q; findings: %+v", want, d.Findings)
 	}
 }

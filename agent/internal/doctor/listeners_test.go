@@ -34,7 +34,7 @@ func TestDoctorChecksListenerAtAnnouncedAddress(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dial := func(_ context.Context, _, addr string) (net.Conn, error) {
 				if !slices.Contains(own, netip.MustParseAddrPort(addr).Addr()) {
-					t.Errorf("dialled %s, which is not this host", addr)
+					t.Errorf("the listener check dialled %s, want only this host's addresses dialled", addr)
 				}
 				if addr != c.open+":80" {
 					return nil, &net.OpError{Op: "dial", Err: c.closed}
@@ -46,10 +46,10 @@ func TestDoctorChecksListenerAtAnnouncedAddress(t *testing.T) {
 			var d diagnosis
 			listenerChecker{dial: dial, hostAddrs: own}.check(t.Context(), &d, []api.Service{c.instance})
 			if (len(d.Findings) == 0) != (c.finding == "") || !strings.Contains(fmt.Sprint(d.Findings), c.finding) {
-				t.Errorf("findings %v, want %q", d.Findings, c.finding)
+				t.Errorf("findings of the listener check = %v, want %q (empty means none)", d.Findings, c.finding)
 			}
 			if (len(d.Notes) == 0) != (c.note == "") || !strings.Contains(fmt.Sprint(d.Notes), c.note) {
-				t.Errorf("notes %v, want %q", d.Notes, c.note)
+				t.Errorf("notes of the listener check = %v, want %q (empty means none)", d.Notes, c.note)
 			}
 		})
 	}

@@ -116,7 +116,7 @@ func TestDocumentedShardLimitsFitGossipRecord(t *testing.T) {
 		}
 		a := election.LargestAnnouncement([]*election.Entry{mustEntry(t, c)})
 		if err := cluster.ValidateRecordWith(nil, a.Instances, a.Candidates); (err == nil) != tt.fits {
-			t.Errorf("ValidateRecordWith for %d shards of %q: %v, want success: %v", tt.shards, tt.service, err, tt.fits)
+			t.Errorf("ValidateRecordWith for %d shards of service %q = %v; want (err == nil) = %v", tt.shards, tt.service, err, tt.fits)
 		}
 	}
 }
@@ -125,7 +125,7 @@ func TestNewEntryFailsIfTagsOfAllShardsExceedSizeLimit(t *testing.T) {
 	for shards, fits := range map[int]bool{8: true, 1024: false} {
 		service := &api.ElectedService{Name: "jobs", Port: 9000, Tags: []string{strings.Repeat("t", 4000)}}
 		if _, err := election.NewEntry("jobs", api.Candidacy{ID: "a", Shards: shards, Service: service}); (err == nil) != fits {
-			t.Errorf("NewEntry with %d shards: got %v, want success: %v", shards, err, fits)
+			t.Errorf("NewEntry with %d shards: error = %v; want (err == nil) = %v", shards, err, fits)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func TestFinderLimitsRedisScansAndCallerWaits(t *testing.T) {
 		}
 		time.Sleep(took)
 		if got := f.Find(0, 1); len(got.Elections) != 1 || got.Elections[0].Name != "scheduler" {
-			t.Errorf("Find = %+v, want only the election scheduler", got)
+			t.Errorf(`Find = %+v, want only the election named "scheduler"`, got)
 		}
 		wantScans("within the pause", 1)
 

@@ -94,7 +94,7 @@ func TestPeriodicJobProblemsAreClassified(t *testing.T) {
 	} {
 		n := Name{Name: "x", Kind: lockclient.KindPeriodic, Runs: []runs{tt.runs}}
 		if got, text := n.judge(now); got != tt.want {
-			t.Errorf("%s: judge returned the problem %q (%s), want %q", name, got, text, tt.want)
+			t.Errorf("%s: judge() classified the job as %q (%s), want %q", name, got, text, tt.want)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestElectionWithoutCandidatesIsReportedUnlessFinishedOrInterrupted(t *testi
 		"a later shard ran later":  {Name{Kind: lockclient.KindShard, Runs: append(slices.Clone(crashed), runs{exited("a", hour, second, 1)})}, ""},
 	} {
 		if got, text := tt.judge(now); got != tt.want {
-			t.Errorf("%s: judge returned the problem %q (%s), want %q", name, got, text, tt.want)
+			t.Errorf("%s: judge() classified the election as %q (%s), want %q", name, got, text, tt.want)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func TestFailingElectionsAreDetected(t *testing.T) {
 	} {
 		n := Name{Name: "x", Kind: lockclient.KindShard, Runs: tt.locks, Roster: api.Lock{Holder: &api.LockHolder{Node: "a"}}}
 		if got, text := n.judge(now); (got == api.RunFailing) != tt.failing {
-			t.Errorf("%s: judge returned the problem %q (%s); want RunFailing: %v", name, got, text, tt.failing)
+			t.Errorf("%s: judge() classified the election as %q (%s); want (result == RunFailing) = %v", name, got, text, tt.failing)
 		}
 	}
 }

@@ -39,13 +39,13 @@ func TestSnapshotAgesWhileRedisIsSlow(t *testing.T) {
 			s := r.Snapshot()
 			current := s.Unknown == nil
 			if current != tc.current || s.Full != tc.details {
-				t.Fatalf("snapshot after %v: up to date = %v, Full = %v; want %v, %v", tc.age, current, s.Full, tc.current, tc.details)
+				t.Fatalf("Snapshot() after %v: up to date = %v, Full = %v; want up to date = %v, Full = %v", tc.age, current, s.Full, tc.current, tc.details)
 			}
 			if current {
 				return
 			}
 			if s.Unknown.AgeMS != tc.age.Milliseconds() || !slices.Equal(s.Unknown.Names, []string{"backup"}) {
-				t.Errorf("after %v: Snapshot().Unknown = %+v, want the elapsed time as its age and the name backup", tc.age, s.Unknown)
+				t.Errorf(`after %v: Snapshot().Unknown = %+v, want the elapsed time as its age and the job name "backup"`, tc.age, s.Unknown)
 			}
 		})
 	}

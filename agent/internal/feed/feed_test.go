@@ -52,7 +52,7 @@ func TestEventsStartAfterTheGivenID(t *testing.T) {
 		}
 		for _, e := range got {
 			if e.Instance != "now" || e.At.IsZero() {
-				t.Errorf("since %s: event %+v, want the feed's instance and a time", tt.since, e)
+				t.Errorf(`Events since %s returned %+v, want Instance "now" and a nonzero At`, tt.since, e)
 			}
 		}
 	}
@@ -127,7 +127,7 @@ func TestFloodOfOneEventTypeDoesNotEvictOtherTypes(t *testing.T) {
 		}
 		all, _ := f.Events(t.Context(), api.EventID{})
 		if got := formatEvents(all); got != "1 !49 50 !95 96 97 98 99 100" {
-			t.Fatalf("flood of %s: events = %s, want 1, 50 and 96 to 100, with a reset for each gap", flood, got)
+			t.Fatalf(`after a flood of %s events: retained event numbers = %s, want "1 !49 50 !95 96 97 98 99 100" (! marks a reset event for a gap)`, flood, got)
 		}
 		for i, e := range all[:len(all)-1] {
 			rest, _ := f.Events(t.Context(), e.ID())
@@ -135,7 +135,7 @@ func TestFloodOfOneEventTypeDoesNotEvictOtherTypes(t *testing.T) {
 				t.Errorf("%s: resuming after %d gave %s, want all later events", flood, e.Seq, formatEvents(rest))
 			}
 			if e.Type == api.EventReset && !slices.Equal(e.Missed, []api.EventType{flood}) {
-				t.Errorf("%s: the reset lists %v, want only the flooding type", flood, e.Missed)
+				t.Errorf("after a flood of %s events: the reset event has Missed = %v, want only that event type", flood, e.Missed)
 			}
 		}
 		if got := f.Status().Oldest; got != 96 {

@@ -60,6 +60,6 @@ func TestUpdateEventDescribesChangedFields(t *testing.T) {
 func TestForgottenMemberEventHasStateUnseen(t *testing.T) {
 	e := feed.FromClusterEvent(cluster.Event{Type: cluster.Forgot, Member: cluster.Member{Name: "b"}})
 	if e.Member.State != "unseen" || e.Text != "b was forgotten" {
-		t.Errorf("event member = %+v, text %q; want state unseen and the text b was forgotten", e.Member, e.Text)
+		t.Errorf(`event member = %+v, text %q; want state "unseen" and the text "b was forgotten"`, e.Member, e.Text)
 	}
 }

@@ -16,7 +16,7 @@ func decodeProblem(t *testing.T, body string, v any) *api.Problem {
 	r := &request{Request: httptest.NewRequest(http.MethodPost, "/", strings.NewReader(body))}
 	p := toProblem(r.decodeBody(v))
 	if p == nil || p.Kind() != api.KindBadRequest {
-		t.Fatalf("%s: got %v, want a bad request", body, p)
+		t.Fatalf("decodeBody(%s) = %v, want KindBadRequest", body, p)
 	}
 	return p
 }
@@ -45,7 +45,7 @@ func TestInvalidBodyErrorSuggestsAFix(t *testing.T) {
 		{new(api.Registration), `{"port":80`, "a complete JSON object"},
 	} {
 		if p := decodeProblem(t, tt.body, tt.into); !strings.Contains(p.Fix, tt.fix) {
-			t.Errorf("%s: the fix is %q, want it to contain %q", tt.body, p.Fix, tt.fix)
+			t.Errorf("request body %s: suggested fix = %q, want it to contain %q", tt.body, p.Fix, tt.fix)
 		}
 	}
 }

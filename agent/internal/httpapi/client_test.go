@@ -41,17 +41,17 @@ func TestClientAndServerAgree(t *testing.T) {
 		defer c.Close()
 		ctx := t.Context()
 		if s, err := c.Status(ctx); err != nil || s.Node.Name != "a" {
-			t.Errorf("Status = %+v, %v; want node a", s, err)
+			t.Errorf(`Status = %+v, %v; want node "a"`, s, err)
 		}
 		if m, err := c.Members(ctx, api.MembersQuery{Tags: map[string]string{"zone": "zb"}, States: []api.State{api.StateAlive}}); err != nil || len(m.Members) != 1 || m.Members[0].Name != "b" {
-			t.Errorf("filtered Members = %+v, %v; want only b", m, err)
+			t.Errorf(`filtered Members = %+v, %v; want only member "b"`, m, err)
 		}
 		began := time.Now()
 		if m, err := c.Members(ctx, api.MembersQuery{Index: 3, Wait: time.Minute}); err != nil || m.Index != 3 || time.Since(began) != time.Minute {
 			t.Errorf("blocking read: %+v, %v after %v; want index 3 after 1m", m, err, time.Since(began))
 		}
 		if m, err := c.Member(ctx, "b"); err != nil || m.Name != "b" {
-			t.Errorf("Member(b) = %+v, %v; want b", m, err)
+			t.Errorf(`Member("b") = %+v, %v; want member "b"`, m, err)
 		}
 		var p *api.Problem
 		if _, err := c.Member(ctx, ".."); !errors.As(err, &p) || p.Kind() != api.KindNoMember {
@@ -70,7 +70,7 @@ func TestClientAndServerAgree(t *testing.T) {
 			t.Errorf("Join = %+v, %v; want KindJoinFailed and 1 address error", r, err)
 		}
 		if err := c.Leave(ctx); err != nil || a.left != 1 {
-			t.Errorf("Leave = %v with %d calls to the agent, want nil and 1", err, a.left)
+			t.Errorf("Leave = %v with %d calls to the agent, want no error and 1 call", err, a.left)
 		}
 
 		for range 3 {
@@ -80,7 +80,7 @@ func TestClientAndServerAgree(t *testing.T) {
 		var seqs []uint64
 		for ev, err := range c.Events(ctx, api.EventID{Seq: 1}) {
 			if err != nil {
-				t.Fatalf("events: %v", err)
+				t.Fatalf("reading the Events stream failed: %v", err)
 			}
 			seqs = append(seqs, ev.Seq)
 			if ev.Type == "left" {
@@ -88,7 +88,7 @@ func TestClientAndServerAgree(t *testing.T) {
 			}
 		}
 		if len(seqs) != 3 || seqs[0] != 2 || seqs[2] != 4 {
-			t.Errorf("events %v, want 2 3 4", seqs)
+			t.Errorf("Events yielded the sequence numbers %v, want [2 3 4]", seqs)
 		}
 	})
 }
@@ -110,7 +110,7 @@ func TestTLSServerAcceptsHTTPSAndRejectsPlainHTTP(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
 		if err := s.Close(ctx); err != nil {
-			t.Errorf("close: %v", err)
+			t.Errorf("closing the server failed: %v", err)
 		}
 	}()
 	c, err := api.NewClient("https://"+l.Addr().String(), api.WithTLS(&tls.Config{RootCAs: roots}))
@@ -120,7 +120,7 @@ func TestTLSServerAcceptsHTTPSAndRejectsPlainHTTP(t *testing.T) {
 	defer c.Close()
 	for range 3 {
 		if st, err := c.Status(t.Context()); err != nil || st.Node.Name != "a" {
-			t.Errorf("Status over TLS = %v, %v; want node a", st.Node, err)
+			t.Errorf(`Status over TLS = %v, %v; want node "a"`, st.Node, err)
 		}
 	}
 	plain, err := api.NewClient("http://" + l.Addr().String())

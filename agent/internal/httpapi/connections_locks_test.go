@@ -40,7 +40,7 @@ func TestLockHolderStaysConnectedAtConnectionLimit(t *testing.T) {
 				resp := readResponse(t, r)
 				isLast := i == len(steps)-1
 				if resp.StatusCode != s.status || resp.Close != isLast {
-					t.Fatalf("step %v: status = %d, Connection: close = %v; want %d, %v", s, resp.StatusCode, resp.Close, s.status, isLast)
+					t.Fatalf("lock request %v: status = %d, Response.Close = %v; want status %d, Close = %v", s, resp.StatusCode, resp.Close, s.status, isLast)
 				}
 				for range 300 {
 					e.dialRaw("GET /")

@@ -25,7 +25,7 @@ func timeUntilClosed(t *testing.T, r io.Reader) time.Duration {
 	t.Helper()
 	began := time.Now()
 	if _, err := io.Copy(io.Discard, r); err != nil && !errors.Is(err, io.ErrClosedPipe) {
-		t.Fatalf("read: %v", err)
+		t.Fatalf("reading until the server closes the connection failed: %v", err)
 	}
 	return time.Since(began)
 }
@@ -64,7 +64,7 @@ func TestHugeHeaderIsRefused(t *testing.T) {
 			go io.WriteString(c, "X: "+strings.Repeat("x", size)+"\r\n\r\n") // the server stops reading an oversized header
 			line, err := r.ReadString('\n')
 			if err != nil || !strings.Contains(line, want) {
-				t.Errorf("a header of %d bytes: %q %v, want %s", size, line, err, want)
+				t.Errorf("GET /livez with a %d-byte header: status line %q, error %v; want status %s", size, line, err, want)
 			}
 			c.Close()
 		}
@@ -94,7 +94,7 @@ func TestBlockingReadReturnsOnChangeOrTimeout(t *testing.T) {
 		} {
 			got, d := timed(target)
 			if got.code != 200 || d != want || got.header.Get("X-Peer-Index") != "3" {
-				t.Errorf("%s: %d index %s after %v, want 200 index 3 after %v", target, got.code, got.header.Get("X-Peer-Index"), d, want)
+				t.Errorf("GET %s returned status %d and index %s after %v, want 200 and index 3 after %v", target, got.code, got.header.Get("X-Peer-Index"), d, want)
 			}
 		}
 		time.AfterFunc(4*time.Second, func() { a.emit("failed", "b failed") })
@@ -123,7 +123,7 @@ func TestWaitingClientsDoNotBlockOtherRequests(t *testing.T) {
 				req, _ := http.NewRequestWithContext(ctx, "GET", "http://localhost/v1/events", nil)
 				resp, err := e.http.Do(req)
 				if err != nil {
-					t.Errorf("stream: %v", err)
+					t.Errorf("GET /v1/events failed: %v", err)
 					return
 				}
 				defer resp.Body.Close()
@@ -134,7 +134,7 @@ func TestWaitingClientsDoNotBlockOtherRequests(t *testing.T) {
 		for range 512 { // exceeds the connection limit, and the waiter limit by 12
 			wg.Go(func() {
 				if r := e.get("/v1/members?index=3&wait=1m"); r.code != 200 || r.header.Get("X-Peer-Index") != "3" {
-					t.Errorf("blocking read: %d index %s, want 200 index 3", r.code, r.header.Get("X-Peer-Index"))
+					t.Errorf("the blocking GET /v1/members returned status %d and index %s, want 200 and index 3", r.code, r.header.Get("X-Peer-Index"))
 				}
 				waited <- time.Since(began)
 			})
@@ -148,7 +148,7 @@ func TestWaitingClientsDoNotBlockOtherRequests(t *testing.T) {
 			count[<-opened]++
 		}
 		if count[200] != 1024 || count[503] != 6 {
-			t.Errorf("streams: %v, want 1024 open and 6 refused", count)
+			t.Errorf("event stream requests by status = %v, want 1024 with status 200 and 6 with status 503", count)
 		}
 		cancel()
 		wg.Wait()
@@ -185,7 +185,7 @@ func TestBlockedReadersShareOneResponse(t *testing.T) {
 			for range 300 {
 				wg.Go(func() {
 					if r := e.get(tt.target); r.code != 200 || r.header.Get("X-Peer-Index") != tt.now {
-						t.Errorf("%s: %d index %s, want 200 index %s", tt.target, r.code, r.header.Get("X-Peer-Index"), tt.now)
+						t.Errorf("GET %s returned status %d and index %s, want 200 and index %s", tt.target, r.code, r.header.Get("X-Peer-Index"), tt.now)
 					}
 				})
 			}
@@ -369,7 +369,7 @@ func TestBurstOfInitiallyIdleConnectionsIsServed(t *testing.T) {
 		for i, c := range conns {
 			_, _ = io.WriteString(c, "GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n")
 			if resp := readResponse(t, readers[i]); resp.StatusCode != 200 || resp.Close != (i >= pooled) {
-				t.Fatalf("connection %d: status %d, close %v; want 200, and close only beyond the pool", i, resp.StatusCode, resp.Close)
+				t.Fatalf("GET /livez on connection %d: status %d, Response.Close = %v; want 200, and Close only for connections beyond the pool size", i, resp.StatusCode, resp.Close)
 			}
 		}
 	})
@@ -386,12 +386,12 @@ func TestStalledUploadsAreBounded(t *testing.T) {
 		synctest.Wait()
 		for body, want := range map[string]int{large: 503, "{}": 404} {
 			if got := e.do(e.local, "POST", "/x", body); got.code != want {
-				t.Errorf("%d bytes: status %d, want %d", len(body), got.code, want)
+				t.Errorf("POST of %d bytes while other uploads are stalled: status = %d, want %d", len(body), got.code, want)
 			}
 		}
 		time.Sleep(11 * time.Second)
 		if got := e.do(e.local, "POST", "/x", large); got.code != 404 {
-			t.Errorf("after the uploads timed out: status %d, want 404", got.code)
+			t.Errorf("large POST to an unknown path after the stalled uploads timed out: status = %d, want 404", got.code)
 		}
 	})
 }
@@ -426,7 +426,7 @@ func TestBusyConnectionsAreNotEvicted(t *testing.T) {
 		wg.Wait()
 		for range 300 {
 			if c := <-codes; c != 200 {
-				t.Fatalf("status = %d, want 200", c)
+				t.Fatalf("one of 300 concurrent requests returned status %d, want 200", c)
 			}
 		}
 	})
@@ -461,7 +461,7 @@ func TestCloseEndsStreamsAndFinishesRequests(t *testing.T) {
 		time.Sleep(time.Second)
 		time.AfterFunc(2*time.Second, func() { close(slow) })
 		if err := e.server.Close(t.Context()); err != nil {
-			t.Errorf("close: %v", err)
+			t.Errorf("closing the server failed: %v", err)
 		}
 		wg.Wait()
 		if blocked.code != 200 || blockedFor > 2*time.Second {
@@ -480,7 +480,7 @@ func TestCloseEndsStreamsAndFinishesRequests(t *testing.T) {
 			t.Error("GET /livez succeeded after Close, want an error")
 		}
 		if err := e.server.Close(t.Context()); err != nil {
-			t.Errorf("second close: %v", err)
+			t.Errorf("the second Close of the server = %v, want nil", err)
 		}
 	})
 }
@@ -512,7 +512,7 @@ func TestCloseAbortsRequestsAtItsDeadline(t *testing.T) {
 			t.Errorf("Close = %v, want context.DeadlineExceeded", err)
 		}
 		if d := time.Since(began); d != 2300*time.Millisecond || !ended.Load() {
-			t.Errorf("Close took %v, request ended = %v; want 2.3s and true", d, ended.Load())
+			t.Errorf("Close took %v, hung request ended = %v; want Close to take 2.3s and to end the request", d, ended.Load())
 		}
 		wg.Wait()
 		c.CloseIdleConnections()

@@ -39,7 +39,7 @@ func TestEventHandlerRequestsAreValidated(t *testing.T) {
 		{"POST", "/v1/events/answer", answer(`"output":"` + strings.Repeat("x", 7*api.MaxOutput) + `"`), 413},
 	} {
 		if got := e.do(e.local, tt.method, tt.target, tt.body); got.code != tt.code {
-			t.Errorf("%s %.60s: %d %s, want %d", tt.target, tt.body, got.code, got.body, tt.code)
+			t.Errorf("request to %s with body %.60s = %d %s, want status %d", tt.target, tt.body, got.code, got.body, tt.code)
 		}
 	}
 }

@@ -273,7 +273,7 @@ func startServer(t testing.TB, a fullAgent, set ...func(*httpserver.Config)) *te
 	}
 	s, err := httpapi.Start(cfg, toAgent(a))
 	if err != nil {
-		t.Fatalf("start: %v", err)
+		t.Fatalf("httpapi.Start failed: %v", err)
 	}
 	e.server = s
 	e.http = clientOf(e.tcp)
@@ -297,7 +297,7 @@ func (e *testServer) close() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
 	if err := e.server.Close(ctx); err != nil {
-		e.t.Errorf("close: %v", err)
+		e.t.Errorf("closing the server failed: %v", err)
 	}
 }
 
@@ -317,7 +317,7 @@ func (e *testServer) do(c *http.Client, method, target, body string, headers ...
 	}
 	req, err := http.NewRequest(method, "http://localhost:7980"+target, r)
 	if err != nil {
-		e.t.Fatalf("%s %s: %v", method, target, err)
+		e.t.Fatalf("building the request %s %s failed: %v", method, target, err)
 	}
 	for _, h := range headers {
 		name, value, _ := strings.Cut(h, ": ")
@@ -332,12 +332,12 @@ func (e *testServer) do(c *http.Client, method, target, body string, headers ...
 	}
 	resp, err := c.Do(req)
 	if err != nil {
-		e.t.Fatalf("%s %s: %v", method, target, err)
+		e.t.Fatalf("the request %s %s failed: %v", method, target, err)
 	}
 	defer resp.Body.Close()
 	raw, err := io.ReadAll(resp.Body)
 	if err != nil {
-		e.t.Fatalf("%s %s: read: %v", method, target, err)
+		e.t.Fatalf("reading the response to %s %s failed: %v", method, target, err)
 	}
 	return testResponse{resp.StatusCode, resp.Header, string(raw)}
 }
@@ -352,11 +352,11 @@ func (e *testServer) dialRaw(text string) (net.Conn, *bufio.Reader) {
 	e.t.Helper()
 	c, err := e.tcp.dial(e.t.Context())
 	if err != nil {
-		e.t.Fatalf("dial: %v", err)
+		e.t.Fatalf("connecting to the test server failed: %v", err)
 	}
 	e.t.Cleanup(func() { c.Close() })
 	if _, err := io.WriteString(c, text); err != nil {
-		e.t.Fatalf("write: %v", err)
+		e.t.Fatalf("writing the raw request failed: %v", err)
 	}
 	return c, bufio.NewReader(c)
 }

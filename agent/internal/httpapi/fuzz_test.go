@@ -88,11 +88,11 @@ func FuzzRequest(f *testing.F) {
 		var p api.Problem
 		switch probe := r.URL.Path == "/livez" || r.URL.Path == "/readyz"; {
 		case a.needed > may, w.Code < 400 && may == mayProbe && !probe:
-			t.Errorf("caller %d was served without permission: %q %q: %d", i, head, body, w.Code)
+			t.Errorf("caller %d was served without permission: request %q, body %q, status %d", i, head, body, w.Code)
 		case w.Code == http.StatusInternalServerError:
-			t.Errorf("caller %d: %q %q: 500 %s, want no internal error", i, head, body, w.Body)
+			t.Errorf("caller %d: request %q with body %q returned 500 %s, want no internal error", i, head, body, w.Body)
 		case w.Header().Get("Content-Type") == "application/problem+json" && (json.Unmarshal(w.Body.Bytes(), &p) != nil || p.Detail == ""):
-			t.Errorf("caller %d: %q %q: %d %s, want a valid problem with a detail", i, head, body, w.Code, w.Body)
+			t.Errorf("caller %d: request %q with body %q returned %d %s, want a valid api.Problem with a Detail", i, head, body, w.Code, w.Body)
 		}
 	})
 }

@@ -16,10 +16,10 @@ func problemOf(t *testing.T, a testResponse) api.Problem {
 	t.Helper()
 	var p api.Problem
 	if ct := a.header.Get("Content-Type"); ct != "application/problem+json" {
-		t.Fatalf("content type %q, want application/problem+json; %d %s", ct, a.code, a.body)
+		t.Fatalf("error response has Content-Type %q, want application/problem+json; status %d, body %s", ct, a.code, a.body)
 	}
 	if err := json.Unmarshal([]byte(a.body), &p); err != nil {
-		t.Fatalf("problem does not parse: %v: %s", err, a.body)
+		t.Fatalf("decoding the error response as api.Problem failed: %v; body: %s", err, a.body)
 	}
 	if p.Status != a.code || p.Kind() == "" || p.Title == "" || p.Fix == "" {
 		t.Fatalf("problem = %+v, want status %d, a kind, a title and a fix", p, a.code)
@@ -116,13 +116,13 @@ func TestRejectedRequestsReturnAProblem(t *testing.T) {
 			a := e.do(e.http, method, target, tt.body, tt.headers...)
 			p := problemOf(t, a)
 			if a.code != tt.code || p.Kind() != tt.kind {
-				t.Errorf("%s: got %d %s, want %d %s; %s", tt.request, a.code, p.Kind(), tt.code, tt.kind, a.body)
+				t.Errorf("%s returned status %d and error kind %s, want %d and %s; body: %s", tt.request, a.code, p.Kind(), tt.code, tt.kind, a.body)
 			}
 			if !strings.Contains(a.body, tt.says) {
-				t.Errorf("%s: %s does not say %q", tt.request, a.body, tt.says)
+				t.Errorf("%s: response body = %s, want it to contain %q", tt.request, a.body, tt.says)
 			}
 			if allow := a.header.Get("Allow"); (a.code == 405) != (allow != "") {
-				t.Errorf("%s: %d with Allow %q, want Allow exactly on a 405", tt.request, a.code, allow)
+				t.Errorf("%s returned status %d and Allow %q, want an Allow header exactly when the status is 405", tt.request, a.code, allow)
 			}
 		})
 	}
@@ -139,7 +139,7 @@ func TestAllowedHostsAndOriginsAreAccepted(t *testing.T) {
 		"10.1.2.3:7980", "peer.example.com", "PEER.example.com:8443", "[2001:db8::7]:7980", "[2001:db8::7]",
 	} {
 		if got := e.get("/v1/status", "Host: "+h); got.code != http.StatusOK {
-			t.Errorf("host %s: %d %s, want 200", h, got.code, got.body)
+			t.Errorf("GET /v1/status with Host %s = %d %s, want 200", h, got.code, got.body)
 		}
 	}
 	for _, headers := range [][]string{
@@ -170,7 +170,7 @@ func TestHTTP10RequestWithoutHostIsServed(t *testing.T) {
 	_, r := e.dialRaw("GET /livez HTTP/1.0\r\n\r\n")
 	line, err := r.ReadString('\n')
 	if err != nil || !strings.Contains(line, "200") {
-		t.Errorf("got %q, %v, want a 200", line, err)
+		t.Errorf("HTTP/1.0 GET /livez without a Host header: status line %q, error %v; want 200", line, err)
 	}
 }
 
@@ -234,17 +234,17 @@ func TestEveryResponseHasSecurityHeaders(t *testing.T) {
 				"X-Frame-Options":              "DENY",
 			} {
 				if got := h.Get(name); got != want {
-					t.Errorf("%s as %s: %s is %q, want %q", target, host, name, got, want)
+					t.Errorf("GET %s with Host %s: header %s = %q, want %q", target, host, name, got, want)
 				}
 			}
 			csp := h.Get("Content-Security-Policy")
 			for _, part := range []string{"default-src 'none'", "script-src 'self'", "frame-ancestors 'none'"} {
 				if !strings.Contains(csp, part) {
-					t.Errorf("%s as %s: policy %q lacks %q", target, host, csp, part)
+					t.Errorf("GET %s with Host %s: Content-Security-Policy = %q, want it to contain %q", target, host, csp, part)
 				}
 			}
 			if strings.Contains(csp, "unsafe") {
-				t.Errorf("%s: policy %q is unsafe", target, csp)
+				t.Errorf(`GET %s: Content-Security-Policy = %q, want no "unsafe" source`, target, csp)
 			}
 			for name := range h {
 				if strings.HasPrefix(name, "Access-Control-") {

@@ -109,16 +109,16 @@ func TestLockRequestsAreValidatedAndForwarded(t *testing.T) {
 		}
 		ans := e.do(e.http, method, target, c.body, headers...)
 		if ans.code != c.code {
-			t.Errorf("%s %s: got %d, want %d: %s", c.request, c.body, ans.code, c.code, ans.body)
+			t.Errorf("%s with body %s: status = %d, want %d; response: %s", c.request, c.body, ans.code, c.code, ans.body)
 			continue
 		}
 		if c.code >= 400 {
 			problemOf(t, ans)
 			if !strings.Contains(ans.body, c.want) || got != "" {
-				t.Errorf("%s %s: response %s, want %q in it; agent call %q, want none", c.request, c.body, ans.body, c.want, got)
+				t.Errorf("%s with body %s: response = %s, want it to contain %q; call forwarded to the agent = %q, want none", c.request, c.body, ans.body, c.want, got)
 			}
 		} else if c.want != "" && got != c.want {
-			t.Errorf("%s %s: agent call = %q, want %q", c.request, c.body, got, c.want)
+			t.Errorf("%s with body %s: call forwarded to the agent = %q, want %q", c.request, c.body, got, c.want)
 		}
 		if strings.HasPrefix(c.header, "User-Agent") && !strings.HasSuffix(got, " curl 0") {
 			t.Errorf("agent call = %q, want the command curl from the User-Agent", got)
@@ -189,7 +189,7 @@ func TestDisconnectEndsWaitAndReleasesLateGrant(t *testing.T) {
 			}
 		}
 		if released != "crossed the lease" {
-			t.Errorf("released %q, want the lease that was granted during the disconnect", released)
+			t.Errorf("released lock and lease = %q, want the lease that was granted while the client disconnected", released)
 		}
 	})
 }
@@ -266,7 +266,7 @@ func (e *testServer) hold(name string) (net.Conn, *http.Response, *bufio.Reader)
 	c, r := e.dialRaw("POST /v1/locks/" + name + "/hold HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{}")
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil {
-		e.t.Fatalf("hold %s: %v", name, err)
+		e.t.Fatalf("reading the response to POST /v1/locks/%s/hold failed: %v", name, err)
 	}
 	return c, resp, bufio.NewReader(resp.Body)
 }
@@ -301,23 +301,23 @@ func TestLockHoldRouteStreamsEventsAsNDJSON(t *testing.T) {
 		}
 		e := startServer(t, a)
 		if ans := e.do(e.http, "POST", "/v1/locks/held/hold", `{}`, jsonType); ans.code != 409 {
-			t.Errorf("hold request for a busy lock: status = %d, want 409", ans.code)
+			t.Errorf("POST /hold for a busy lock: status = %d, want 409", ans.code)
 		} else if p := problemOf(t, ans); p.Kind() != api.KindLockHeld {
-			t.Errorf("hold request for a busy lock = %+v, want a lock-held error", p)
+			t.Errorf("POST /hold for a busy lock = %+v, want a lock-held error", p)
 		}
 		_, resp, r := e.hold("late")
 		if ct := resp.Header.Get("Content-Type"); resp.StatusCode != 200 || ct != "application/x-ndjson" {
-			t.Errorf("waiting hold = %d %s, want 200 application/x-ndjson", resp.StatusCode, ct)
+			t.Errorf("POST /hold that waits for a lock: status %d, Content-Type %s; want 200 and application/x-ndjson", resp.StatusCode, ct)
 		}
 		got := readLines(t, r, 2)
 		if got[0] != `{"type":"waiting","position":2,"holder":{"node":"b\n","pid":0,"command":"","since":null,"via":""},"elapsed_ms":0}` ||
 			!strings.HasPrefix(got[1], `{"type":"failed","elapsed_ms":0,"problem":{"type":"urn:peer:error:lock-held"`) {
-			t.Errorf("waiting hold streamed %q, want waiting and then failed", got)
+			t.Errorf(`POST /hold that waits for a lock streamed %q, want a "waiting" event and then a "failed" event`, got)
 		}
 		_, _, r = e.hold("free")
 		all, err := io.ReadAll(r) // the stream lasts 100 minutes
 		if n := strings.Count(string(all), "\n"); err != nil || n != 101 || !strings.HasSuffix(string(all), `{"type":"lost","elapsed_ms":0,"reason":"expired"}`+"\n") {
-			t.Errorf("hold of a free lock: %d lines, %v: %.200s; want 101 lines that end with lost", n, err, all)
+			t.Errorf(`POST /hold for a free lock streamed %d lines (error %v): %.200s; want 101 lines, ending with a "lost" event`, n, err, all)
 		}
 		if m := e.get("/metrics").body; strings.Contains(m, `peer_http_request_seconds_count{route="POST /v1/locks/{name}/hold"}`) {
 			t.Error("the latency histogram includes the hold route, want it excluded")
@@ -366,7 +366,7 @@ func TestClientAcquiresRenewsAndReleasesLocks(t *testing.T) {
 		a.locking = fakeLocks{
 			acquire: func(_ context.Context, name string, r api.LockRequest) (api.Lease, error) {
 				if *r.TTLMS != 3000 || *r.WaitMS != 60000 || r.PID != os.Getpid() || r.Command != "c" {
-					t.Errorf("lock request = %+v, want TTL 3s, wait 1m, this PID and command c", r)
+					t.Errorf(`lock request = %+v, want TTL 3s, wait 1m, this process's PID and command "c"`, r)
 				}
 				time.Sleep(40 * time.Second)
 				return api.Lease{Name: name, Lease: "l", Fence: 9, TTLMS: 3000, ElapsedMS: 40000, ExpiresInMS: 2900}, nil
@@ -379,7 +379,7 @@ func TestClientAcquiresRenewsAndReleasesLocks(t *testing.T) {
 			},
 			release: func(_ context.Context, name, lease string) (api.Released, error) {
 				if name != "a/b" || lease != "l" {
-					t.Errorf("released %s %s, want lock a/b with lease l", name, lease)
+					t.Errorf(`the agent was asked to release lock %s with lease %s, want lock "a/b" with lease "l"`, name, lease)
 				}
 				return api.Released{}, nil
 			},
@@ -510,7 +510,7 @@ func TestClientHoldYieldsLockEventsUntilStreamEnds(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		if !ended["left"].Equal(time.Now()) {
-			t.Error("the hold did not end when the caller left the range loop")
+			t.Error("the lock stream stayed open after the caller left the range loop over Hold, want it closed")
 		}
 	})
 }

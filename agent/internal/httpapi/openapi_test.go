@@ -59,11 +59,11 @@ func TestProblemKindCommentsMatchHTTPStatus(t *testing.T) {
 	g := generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}}
 	g.parseComments("../../api")
 	if len(g.words["Kind"]) < 30 {
-		t.Fatalf("found the kinds %v, want at least 30", g.words["Kind"])
+		t.Fatalf("api.Kind constants found in the source = %v, want at least 30", g.words["Kind"])
 	}
 	for _, w := range g.words["Kind"] {
 		if got := strconv.Itoa(api.Kind(w.value).Problem("", "").Status); !strings.HasPrefix(w.comment, got) {
-			t.Errorf("%s has the status %s, and the comment %q; want the comment to start with the status", w.value, got, w.comment)
+			t.Errorf("error kind %s has HTTP status %s and the doc comment %q, want the comment to start with the status", w.value, got, w.comment)
 		}
 	}
 }

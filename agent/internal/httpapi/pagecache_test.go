@@ -42,7 +42,7 @@ func TestPagesShareOneLockListing(t *testing.T) {
 						for time.Since(began) < time.Minute {
 							v := decode[web.View](t, e.get("/page.json"))
 							if v.Locks.Problem != "" || len(v.Locks.Rows) != 1 {
-								t.Errorf("the page's locks = %+v, want 1 row and no problem", v.Locks)
+								t.Errorf("locks on the status page = %+v, want 1 row and no error", v.Locks)
 							}
 							if old := strings.Contains(v.Locks.Total, "as of"); old && v.Locks.Rows[0].RemainingMS == "60000" {
 								t.Errorf("cached listing = %+v, want the remaining time reduced by its age", v.Locks)
@@ -91,12 +91,12 @@ func TestLockListingRefreshesOnEventOrRecovery(t *testing.T) {
 		down.Store(true)
 		time.Sleep(2 * time.Second)
 		if l := look(); l.Problem == "" {
-			t.Errorf("locks without Redis: %+v, want a problem", l)
+			t.Errorf("locks on the status page while Redis is down = %+v, want an error", l)
 		}
 		down.Store(false)
 		time.Sleep(5 * time.Second) // lets the hung listing time out
 		if l := look(); len(l.Rows) != 1 {
-			t.Errorf("locks with Redis again: %+v, want 1 row", l)
+			t.Errorf("locks on the status page after Redis recovered = %+v, want 1 row", l)
 		}
 	})
 }
@@ -126,7 +126,7 @@ func TestSlowLockListingIsShownAndRarelyRepeated(t *testing.T) {
 			shown = len(decode[web.View](t, e.get("/page.json")).Locks.Rows) == 1 || shown
 		}
 		if !shown || *listings > 5 {
-			t.Errorf("%d scans in a minute; locks ever shown: %v; want at most 5 and true", *listings, shown)
+			t.Errorf("the locks were listed %d times in a minute, shown on the page = %v; want at most 5 listings and the lock shown", *listings, shown)
 		}
 	})
 }
@@ -165,7 +165,7 @@ func TestInvalidPageQueriesAreRejected(t *testing.T) {
 		e := startServer(t, newFakeAgent())
 		for _, target := range []string{"/?member=a&lock=b", "/?span=0s", "/?sort=age", "/page.json?span=week", "/?members=a"} {
 			if got := e.get(target); got.code != 400 {
-				t.Errorf("%s: status %d, want 400", target, got.code)
+				t.Errorf("GET %s: status = %d, want 400", target, got.code)
 			}
 		}
 	})

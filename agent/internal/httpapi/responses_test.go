@@ -21,10 +21,10 @@ func decode[T any](t *testing.T, a testResponse) T {
 	t.Helper()
 	var v T
 	if a.code != http.StatusOK || a.header.Get("Content-Type") != "application/json" {
-		t.Fatalf("got %d %s: %s; want 200 application/json", a.code, a.header.Get("Content-Type"), a.body)
+		t.Fatalf("response has status %d, Content-Type %s and body %s; want 200 and application/json", a.code, a.header.Get("Content-Type"), a.body)
 	}
 	if err := json.Unmarshal([]byte(a.body), &v); err != nil {
-		t.Fatalf("decode: %v: %s", err, a.body)
+		t.Fatalf("decoding the JSON response failed: %v; body: %s", err, a.body)
 	}
 	return v
 }
@@ -65,7 +65,7 @@ func TestMembersRouteAppliesQueryFilters(t *testing.T) {
 			t.Errorf("query %s returned the members %q, want %q", tt.query, s, tt.want)
 		}
 		if i := got.header.Get("X-Peer-Index"); i != "3" || m.Index != 3 {
-			t.Errorf("%s: X-Peer-Index %q and index %d, want 3", tt.query, i, m.Index)
+			t.Errorf("members query %s: X-Peer-Index = %q, index in the body = %d; want both 3", tt.query, i, m.Index)
 		}
 	}
 	if len(a.members.Members) != 3 {
@@ -119,11 +119,11 @@ func TestEmptyListsAndMapsAreNotNull(t *testing.T) {
 		doc := decode[any](t, e.get(target))
 		for _, path := range nullPaths(doc, "") {
 			if !allowed[path] {
-				t.Errorf("%s: %s is null", target, path)
+				t.Errorf("GET %s: JSON field %s is null, want a non-null value", target, path)
 			}
 		}
 		if m, _ := doc.(map[string]any); target != "/page.json" && !strings.HasPrefix(fmt.Sprint(m["schema"]), "peer.") {
-			t.Errorf("%s: schema is %v, want peer.*", target, m["schema"])
+			t.Errorf(`GET %s: JSON field "schema" = %v, want the prefix "peer."`, target, m["schema"])
 		}
 	}
 }
@@ -155,11 +155,11 @@ func TestNextRouteForwardsQueryAndReturnsPeersOrError(t *testing.T) {
 
 	fail = fmt.Errorf("take a turn: %w", api.NewProblem(503, api.KindNoMatch, "3 live, none has tag z:1", "drop the tag"))
 	if p := problemOf(t, e.get("/v1/next")); p.Kind() != api.KindNoMatch || p.Detail != "3 live, none has tag z:1" {
-		t.Errorf("problem = %+v, want the agent's no-match unchanged", p)
+		t.Errorf("error response = %+v, want the agent's no-match error unchanged", p)
 	}
 	fail = errors.New("odd")
 	if p := problemOf(t, e.get("/v1/next")); p.Status != 500 {
-		t.Errorf("problem for a plain error = %+v, want 500", p)
+		t.Errorf("error response for a plain Go error = %+v, want status 500", p)
 	}
 	a.next = func(httpapi.NextQuery) (api.Next, error) { return api.Next{}, nil }
 	r := e.get("/v1/next")
@@ -176,17 +176,17 @@ func TestLockReadRoutesReturnLocksOrRedisError(t *testing.T) {
 		t.Errorf("GET /v1/locks = %+v, want 1 lock with non-null waiters", l)
 	}
 	if l := decode[api.Lock](t, e.get("/v1/locks/deploy%2Feu")); l.Fence != 7 {
-		t.Errorf("lock %+v, want fence 7", l)
+		t.Errorf(`GET of the lock "deploy/eu" = %+v, want Fence 7`, l)
 	}
 	a.lock = func(context.Context) (api.Locks, error) { return api.Locks{}, errors.New("dial redis: refused") }
 	if p := problemOf(t, e.get("/v1/locks")); p.Status != 502 || p.Kind() != api.KindRedis || !strings.Contains(p.Detail, "refused") {
-		t.Errorf("redis down: %+v, want a 502 with the cause", p)
+		t.Errorf("GET /v1/locks while Redis is down = %+v, want a 502 that includes the dial error", p)
 	}
 	a.lock = func(context.Context) (api.Locks, error) {
 		return api.Locks{}, api.NewProblem(503, api.KindNoRedis, "none", "set redis.url")
 	}
 	if p := problemOf(t, e.get("/v1/locks/x")); p.Status != 503 || p.Fix != "set redis.url" {
-		t.Errorf("no redis: %+v, want a 503 with the agent's fix", p)
+		t.Errorf(`GET /v1/locks/x without Redis configured = %+v, want a 503 with Fix "set redis.url"`, p)
 	}
 }
 
@@ -249,7 +249,7 @@ func TestLivenessAndReadinessProbes(t *testing.T) {
 		a.live = tt.live
 		got := e.get(tt.target)
 		if got.code != tt.code || got.body != tt.body {
-			t.Errorf("%s (ready %v, live %v): %d %q, want %d %q", tt.target, tt.ready, tt.live, got.code, got.body, tt.code, tt.body)
+			t.Errorf("GET %s (ready = %v, liveness error = %v) = %d %q, want %d %q", tt.target, tt.ready, tt.live, got.code, got.body, tt.code, tt.body)
 		}
 	}
 	got := e.get("/readyz", "Accept: application/json")
@@ -284,10 +284,10 @@ func TestPanicReturns500WithoutLeakingItsValue(t *testing.T) {
 	got := e.get("/v1/next")
 	p := problemOf(t, got)
 	if p.Status != 500 || !strings.Contains(p.Detail, "panic 1") || strings.Contains(got.body, "s3cret") {
-		t.Errorf("response to a panic: %s, want a 500 with panic 1 and without the panic value", got.body)
+		t.Errorf(`response after a handler panic = %s, want a 500 that says "panic 1" and omits the panic value`, got.body)
 	}
 	if p := problemOf(t, e.get("/v1/next")); !strings.Contains(p.Detail, "panic 2") {
-		t.Errorf("second panic: %+v, want panic 2 in the detail", p)
+		t.Errorf(`response after the second handler panic = %+v, want Detail to contain "panic 2"`, p)
 	}
 	if got := e.get("/livez"); got.code != 200 {
 		t.Errorf("GET /livez after a panic: %d, want 200", got.code)

@@ -172,11 +172,11 @@ func TestServiceReadRoutes(t *testing.T) {
 			t.Errorf("GET %s = %s, want %s; body: %s", target, got.String(), want, r.body)
 		}
 		if r.code != 400 && r.header.Get("X-Peer-Index") != "9" {
-			t.Errorf("%s: index %q, want 9", target, r.header.Get("X-Peer-Index"))
+			t.Errorf("GET %s: X-Peer-Index = %q, want 9", target, r.header.Get("X-Peer-Index"))
 		}
 	}
 	if r := e.get("/v1/services/db"); r.header.Get("X-Peer-Index") != "4" {
-		t.Errorf("index of db: %q, want 4", r.header.Get("X-Peer-Index"))
+		t.Errorf("GET /v1/services/db: X-Peer-Index = %q, want 4", r.header.Get("X-Peer-Index"))
 	}
 	if r := e.get("/v1/services/wbe"); !strings.Contains(r.body, `did you mean \"web\"?`) {
 		t.Errorf("GET /v1/services/wbe = %s, want it to suggest web", r.body)
@@ -203,7 +203,7 @@ func TestBlockingReadWakesOnlyForItsService(t *testing.T) {
 			})
 		}()
 		if r := e.get("/v1/services/db?index=4&wait=1m"); r.header.Get("X-Peer-Index") != "13" || time.Since(began) != 6*time.Second {
-			t.Errorf("the blocking read returned after %v with index %s, want 6s and 13", time.Since(began), r.header.Get("X-Peer-Index"))
+			t.Errorf("the blocking read returned after %v with index %s, want a return after 6s with index 13", time.Since(began), r.header.Get("X-Peer-Index"))
 		}
 		began = time.Now()
 		if r := e.get("/v1/services/db?index=13&wait=5s"); r.code != 200 || time.Since(began) != 5*time.Second {
@@ -248,10 +248,10 @@ func TestServiceWritesAreValidatedAndForwarded(t *testing.T) {
 		a := newFakeAgent()
 		e := startServer(t, a)
 		if r := e.do(e.http, c.method, c.target, c.body, json); r.code != c.code {
-			t.Errorf("%s %s %s: %d, want %d: %s", c.method, c.target, c.body, r.code, c.code, r.body)
+			t.Errorf("%s %s with body %s: status = %d, want %d; response: %s", c.method, c.target, c.body, r.code, c.code, r.body)
 		}
 		if got := strings.Join(a.calls.lines, "; "); got != c.want {
-			t.Errorf("%s %s %s: agent call = %q, want %q", c.method, c.target, c.body, got, c.want)
+			t.Errorf("%s %s with body %s: call forwarded to the agent = %q, want %q", c.method, c.target, c.body, got, c.want)
 		}
 		want := http.StatusUnsupportedMediaType
 		bareDelete := c.method == http.MethodDelete && c.body == ""
@@ -259,7 +259,7 @@ func TestServiceWritesAreValidatedAndForwarded(t *testing.T) {
 			want = c.code // another content type would not help, or none is needed
 		}
 		if r := e.do(e.http, c.method, c.target, c.body); r.code != want {
-			t.Errorf("%s %s without the JSON content type: %d, want %d", c.method, c.target, r.code, want)
+			t.Errorf("%s %s without the JSON content type: status = %d, want %d", c.method, c.target, r.code, want)
 		}
 	}
 	a := newFakeAgent()
@@ -290,15 +290,15 @@ func TestNextRouteReturnsPlainTextOnRequest(t *testing.T) {
 	} {
 		r := e.get(c.target, c.accept)
 		if (r.body == text) != c.text || strings.HasPrefix(r.header.Get("Content-Type"), "text/plain") != c.text {
-			t.Errorf("GET %s with header %q: Content-Type %s, body %q; want plain text: %v", c.target, c.accept, r.header.Get("Content-Type"), r.body, c.text)
+			t.Errorf("GET %s with header %q: Content-Type %s, body %q; want (response is plain text) = %v", c.target, c.accept, r.header.Get("Content-Type"), r.body, c.text)
 		}
 	}
 	if r := e.get("/v1/next?format=xml"); r.code != 400 {
-		t.Errorf("format=xml: %d, want 400", r.code)
+		t.Errorf("GET /v1/next?format=xml: status = %d, want 400", r.code)
 	}
 	a.next = func(q httpapi.NextQuery) (api.Next, error) {
 		if !q.Explain || fmt.Sprint(q.ServiceTags) != "[a,b]" { // splitting is left to the catalog
-			t.Errorf("query %+v, want Explain and the unsplit service tag a,b", q)
+			t.Errorf(`query passed to the agent = %+v, want Explain set and the single service tag "a,b"`, q)
 		}
 		return api.Next{Explain: []api.Standing{{Name: "b", Rank: -1, Why: "draining"}}}, nil
 	}
@@ -341,7 +341,7 @@ func TestPrometheusSDZoneLabelFollowsZoneTag(t *testing.T) {
 		w := httptest.NewRecorder()
 		s.ServeAs(w, httptest.NewRequest(http.MethodGet, "http://localhost/v1/sd/prometheus?service=db", nil), access.Caller{}, false)
 		if err := s.Close(t.Context()); err != nil || !strings.Contains(w.Body.String(), `"__meta_peer_zone":"`+want+`"`) {
-			t.Errorf("zone_tag %q: got %s, %v; want the zone %q", tag, w.Body, err, want)
+			t.Errorf("with zone_tag %q: Prometheus targets = %s, Close error = %v; want the label __meta_peer_zone = %q", tag, w.Body, err, want)
 		}
 	}
 }
@@ -385,7 +385,7 @@ func TestPromtoolAcceptsServiceDiscoveryResponse(t *testing.T) {
 	}
 	out, err := exec.Command(promtool, "check", "service-discovery", "--timeout=10s", file, "peer").CombinedOutput()
 	if err != nil {
-		t.Fatalf("promtool: %v\n%s", err, out)
+		t.Fatalf("promtool check service-discovery failed: %v\n%s", err, out)
 	}
 	for _, want := range []string{`"__address__": "10.0.0.2:5432"`, `"__address__": "[fd00::3]:8080"`, `"instance": "c/web"`, `"instance": "b/db"`} {
 		if !strings.Contains(string(out), want) {

@@ -20,7 +20,7 @@ func (e *testServer) stream(target string, headers ...string) (net.Conn, *bufio.
 	c, r := e.dialRaw(fmt.Sprintf("GET %s HTTP/1.1\r\nHost: localhost\r\n%s\r\n", target, strings.Join(append(headers, ""), "\r\n")))
 	resp, err := http.ReadResponse(r, nil)
 	if err != nil || resp.StatusCode != 200 {
-		e.t.Fatalf("GET %s: %v %v, want 200", target, resp, err)
+		e.t.Fatalf("GET %s: response %v, error %v; want status 200", target, resp, err)
 	}
 	return c, bufio.NewReader(resp.Body)
 }
@@ -52,7 +52,7 @@ func TestEventStreamSendsEventsAndKeepAliveComments(t *testing.T) {
 		a.emit("failed", "line\nand another")
 		got := readLines(t, r, 3)
 		if got[0] != "id: this.2" || got[1] != "event: failed" || !strings.Contains(got[2], `line\nand another`) {
-			t.Errorf("stream lines = %q, want the failed event this.2 with its newline escaped", got)
+			t.Errorf(`stream lines = %q, want a "failed" event with ID "this.2" and its newline escaped`, got)
 		}
 		began := time.Now()
 		if got := readLines(t, r, 2); got[0] != ": still here" || time.Since(began) != 30*time.Second {
@@ -96,7 +96,7 @@ func TestEventStreamStartsAtRequestedPosition(t *testing.T) {
 				var seq int
 				var typ string
 				if _, err := fmt.Sscanf(line, `{"seq":%d,"instance":"this","type":%q`, &seq, &typ); err != nil {
-					t.Fatalf("%s: line %q: %v", tt.target, line, err)
+					t.Fatalf("GET %s: parsing the event line %q failed: %v", tt.target, line, err)
 				}
 				if typ == "reset" {
 					got = append(got, fmt.Sprintf("!%d", seq))
@@ -171,7 +171,7 @@ func TestReconnectBeforeFirstEventMissesNothing(t *testing.T) {
 			case "event: failed", "event: reset":
 				return
 			case ": still here":
-				t.Fatal("the event between two connections is lost, without a reset")
+				t.Fatal(`the reconnected stream skipped the event emitted between the two connections, want that event or a "reset" event`)
 			}
 		}
 	})

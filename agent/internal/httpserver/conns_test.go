@@ -63,7 +63,7 @@ func TestEvictedClientReceives503TooManyStreams(t *testing.T) {
 		t.Errorf("the pooled connection was closed: %v", err)
 	}
 	if n := s.cfg.Conns.InUse(); n != 0 {
-		t.Errorf("%d slots are still in use", n)
+		t.Errorf("Conns.InUse() after closing the connection = %d, want 0", n)
 	}
 }
 
@@ -108,7 +108,7 @@ func TestConnectionWithUnreadInputIsNotEvicted(t *testing.T) {
 			}
 			b := make([]byte, 16)
 			if n, err := first.Read(b); string(b[:n]) != "GET /" {
-				t.Fatalf("read %q, %v; want GET /", b[:n], err)
+				t.Fatalf(`Read on the first connection = %q, %v; want "GET /"`, b[:n], err)
 			}
 			if _, err := first.Read(b); err == nil {
 				t.Error("a connection with an incomplete request was not evicted")
@@ -138,7 +138,7 @@ func TestConnectionsKeptForLocksAreBounded(t *testing.T) {
 	}
 	done()
 	if l.open != 1 || s.lockConns.InUse() != 2 || w.Header().Get("Connection") != "close" {
-		t.Errorf("%d listener slots and %d lock slots in use, want 1 and 2 and Connection: close; last header: %v", l.open, s.lockConns.InUse(), w.Header())
+		t.Errorf(`after KeepForLock: %d listener slots and %d lock slots in use, want 1 listener slot, 2 lock slots and "Connection: close" in the last header %v`, l.open, s.lockConns.InUse(), w.Header())
 	}
 	for _, c := range conns {
 		l.drop(c)

@@ -20,7 +20,7 @@ func TestOnlyOperatorsCanAcquireAnElectionsRequestsLock(t *testing.T) {
 		}
 	}
 	if err := table.authorize(t.Context(), api.RosterLock("db")); err != nil {
-		t.Errorf("authorize of a user for the roster lock = %v, want nil", err)
+		t.Errorf("authorize(api.RosterLock) for a non-operator = %v, want nil", err)
 	}
 	user.IsOperator = true
 	if err := table.authorize(t.Context(), name); err != nil {

@@ -62,11 +62,11 @@ func TestCanceledHoldLeavesQueueUnlessRedisHangs(t *testing.T) {
 				})
 				err = w.table.hold(ctx, "demo", mustQuery(t, 15_000, 60_000), func(api.HoldEvent) error { return nil })
 				if !errors.Is(err, context.Canceled) {
-					t.Errorf("hold = %v, want context.Canceled", err)
+					t.Errorf("hold() = %v, want context.Canceled", err)
 				}
 				// A script that Redis has not seen yet takes a second round trip.
 				if took := time.Since(hungUpAt); took < tt.took || took > tt.took+latency {
-					t.Errorf("hold returned %v after the client disconnected, want %v", took, tt.took)
+					t.Errorf("hold() returned %v after the client disconnected, want a delay of %v", took, tt.took)
 				}
 				if got := len(w.info("demo").Waiters); got != tt.waiters {
 					t.Errorf("the lock has %d waiters, want %d", got, tt.waiters)

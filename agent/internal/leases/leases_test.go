@@ -132,7 +132,7 @@ func (w *fixture) acquire(name string, ttl, wait int64) api.Lease {
 	w.t.Helper()
 	l, err := w.table.acquire(context.Background(), name, mustQuery(w.t, ttl, wait))
 	if err != nil {
-		w.t.Fatalf("acquire %s: %v", name, err)
+		w.t.Fatalf("acquiring the lock %s failed: %v", name, err)
 	}
 	return l
 }
@@ -151,11 +151,11 @@ func wantProblem(t testing.TB, what string, err error, status int, kind api.Kind
 	t.Helper()
 	var p *api.Problem
 	if !errors.As(err, &p) {
-		t.Errorf("%s: got %v, want a problem of kind %s", what, err, kind)
+		t.Errorf("%s: error = %v, want an *api.Problem of kind %s", what, err, kind)
 		return
 	}
 	if p.Status != status || p.Kind() != kind || p.Fix == "" || !strings.Contains(p.Detail+" "+p.Fix, says) {
-		t.Errorf("%s: got %d %s: %s (%s), want %d %s that says %q", what, p.Status, p.Kind(), p.Detail, p.Fix, status, kind, says)
+		t.Errorf("%s: error has status %d, kind %s, detail %s (fix: %s); want status %d, kind %s, a fix and the text %q", what, p.Status, p.Kind(), p.Detail, p.Fix, status, kind, says)
 	}
 }
 
@@ -164,19 +164,19 @@ func TestLeaseAcquireRenewAndRelease(t *testing.T) {
 		ctx := t.Context()
 		l := w.acquire("demo", 3000, 0)
 		if l.Schema != api.SchemaLease || l.Name != "demo" || len(l.Lease) != 32 || l.Fence == 0 || l.TTLMS != 3000 {
-			t.Errorf("lease = %+v, want demo with a 32-character ID, a fence and a 3000 ms TTL", l)
+			t.Errorf(`lease = %+v, want the lock name "demo", a 32-character ID, a nonzero Fence and a 3000 ms TTL`, l)
 		}
 		if left := l.ElapsedMS + l.ExpiresInMS; left > 2970 || left < 2900 {
 			t.Errorf("the lease is valid for %d ms, want 2900 to 2970", left)
 		}
 		if h := w.info("demo").Holder; h == nil || h.Node != "here" || h.Command != "backup" || h.PID != 42 {
-			t.Errorf("holder = %v, want here (pid 42, backup)", h)
+			t.Errorf(`lock holder = %v, want node "here", PID 42 and command "backup"`, h)
 		}
 		_, err := w.table.acquire(ctx, "demo", mustQuery(t, 3000, 0))
 		wantProblem(t, "a second acquire", err, 409, api.KindLockHeld, "held by here (pid 42, backup)")
 		var p *api.Problem
 		if errors.As(err, &p) && (p.Holder == nil || p.Holder.Command != "backup") {
-			t.Errorf("the problem's holder = %+v, want the command backup", p.Holder)
+			t.Errorf(`holder reported in the error = %+v, want the command "backup"`, p.Holder)
 		}
 		for range 10 { // keeps a 3 s lease for 20 s
 			time.Sleep(2 * time.Second)
@@ -186,11 +186,11 @@ func TestLeaseAcquireRenewAndRelease(t *testing.T) {
 			}
 		}
 		if st := w.table.client.Stats(); st.Held != 1 || st.Renewed != 10 {
-			t.Errorf("%d locks held and %d renewals, want 1 and 10", st.Held, st.Renewed)
+			t.Errorf("%d locks are held after %d renewals, want 1 lock and 10 renewals", st.Held, st.Renewed)
 		}
 		out, err := w.table.release(ctx, "demo", api.LeaseRequest{Lease: l.Lease})
 		if err != nil || out.Name != "demo" || out.Fence != l.Fence {
-			t.Errorf("release = %+v, %v; want demo with the lease's fence", out, err)
+			t.Errorf(`release = %+v, %v; want the lock name "demo" and the lease's fencing token`, out, err)
 		}
 		if w.info("demo").Holder != nil {
 			t.Error("the lock is still held after its release")
@@ -363,7 +363,7 @@ func TestWaitersAreBounded(t *testing.T) {
 		w.acquire("free too", 3000, 1000)
 		for _, c := range w.table.limits.Counts() {
 			if c.Limit == access.LockWaiters && c.Total != 2 {
-				t.Errorf("%d refusals are recorded, want 2", c.Total)
+				t.Errorf("the LockWaiters limit counted %d rejected requests, want 2", c.Total)
 			}
 		}
 		_, err = w.table.acquire(ctx, "hot", mustQuery(t, 3000, 0))
@@ -402,7 +402,7 @@ func TestReleasingAHoldEndsItsStream(t *testing.T) {
 			return nil
 		})
 		if err != nil || events[len(events)-1] != api.HoldReleased || len(events) < 50 {
-			t.Errorf("hold sent %v and returned %v, want at least 50 events ending in released, and nil", events, err)
+			t.Errorf(`hold() streamed the events %v and returned %v, want at least 50 events ending with "released", and no error`, events, err)
 		}
 		synctest.Wait() // the stream ends before Redis answers
 		if h := w.info("demo").Holder; h != nil {
@@ -496,7 +496,7 @@ func TestRefusedRenewalReportsTheRedisCause(t *testing.T) {
 		names := func(err error, kind api.Kind) {
 			t.Helper()
 			if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != kind || !strings.Contains(p.Detail, string(lockclient.CauseLoading)) {
-				t.Errorf("got %v, want %s that says Redis is loading", err, kind)
+				t.Errorf("error = %v, want an *api.Problem of kind %s that says Redis is loading", err, kind)
 			}
 		}
 		names(<-kept, api.KindRedis)
@@ -612,7 +612,7 @@ func TestCloseEndsHoldStreamsAndWaitingRequestsButKeepsLeases(t *testing.T) {
 		}
 		wg.Wait()
 		if fmt.Sprint(events) != "[acquired  lost the agent is stopping]" || hold != nil {
-			t.Errorf("hold sent %q and returned %v, want acquired, lost (the agent is stopping) and nil", events, hold)
+			t.Errorf(`hold() streamed the events %q and returned %v, want "acquired", then "lost" (the agent is stopping), and no error`, events, hold)
 		}
 		wantProblem(t, "a wait during Close", wait, 503, api.KindStopping, "another agent")
 		_, err := w.table.acquire(ctx, "new", mustQuery(t, 3000, 0))
@@ -685,7 +685,7 @@ func TestHoldStreamsEventsAndReleasesOnDisconnect(t *testing.T) {
 				events = append(events, e.Type)
 			}
 			if left := time.Until(deadline); !deadline.IsZero() && left < good/2 {
-				t.Errorf("the lock was valid for %v and the next event came with %v left, want at least half", good, left)
+				t.Errorf("an event declared the lock valid for %v, and the next event arrived with %v left; want at least half of the validity left", good, left)
 			}
 			switch e.Type {
 			case api.HoldWaiting:
@@ -706,7 +706,7 @@ func TestHoldStreamsEventsAndReleasesOnDisconnect(t *testing.T) {
 			return nil
 		})
 		if got := fmt.Sprint(events); got != "[waiting acquired held]" || err != nil {
-			t.Errorf("hold sent %v and returned %v, want [waiting acquired held] and nil", got, err)
+			t.Errorf("hold() streamed the events %v and returned %v, want [waiting acquired held] and no error", got, err)
 		}
 		if h := w.info("demo").Holder; h != nil {
 			t.Errorf("the lock is held by %v after the client disconnected, want it free", h)
@@ -725,19 +725,19 @@ func TestHoldReportsLostOrBusyLock(t *testing.T) {
 		note := func(e api.HoldEvent) error { last = e; return nil }
 		time.AfterFunc(10*time.Second, func() { _, _ = w.other.ForceRelease(ctx, "demo") })
 		if err := w.table.hold(ctx, "demo", mustQuery(t, 3000, 0), note); err != nil || last.Type != api.HoldLost || last.Reason != "released by force" {
-			t.Errorf("after ForceRelease, hold sent %+v and returned %v; want lost (released by force) and nil", last, err)
+			t.Errorf(`after ForceRelease, hold() streamed %+v and returned %v; want a "lost" event (released by force) and no error`, last, err)
 		}
 		w.acquire("busy", 600000, 0)
 		last = api.HoldEvent{}
 		err := w.table.hold(ctx, "busy", mustQuery(t, 3000, 0), note)
 		wantProblem(t, "busy", err, 409, api.KindLockHeld, `"busy" is held by here`)
 		if last.Type != "" {
-			t.Errorf("hold of a busy lock without a wait sent %+v, want no event", last)
+			t.Errorf("hold() on a busy lock without a wait streamed %+v, want no event", last)
 		}
 		err = w.table.hold(ctx, "busy", mustQuery(t, 3000, 1000), note)
 		wantProblem(t, "busy for long", err, 409, api.KindLockHeld, "not obtained in 1s")
 		if last.Type != api.HoldWaiting {
-			t.Errorf("hold of a busy lock last sent %+v, want waiting", last)
+			t.Errorf(`last event of hold() on a busy lock = %+v, want a "waiting" event`, last)
 		}
 		began := time.Now()
 		time.AfterFunc(10*time.Second, func() {
@@ -745,7 +745,7 @@ func TestHoldReportsLostOrBusyLock(t *testing.T) {
 			w.redis.Server().Close()
 		})
 		if err := w.table.hold(ctx, "demo", mustQuery(t, 3000, 0), note); err != nil || last.Type != api.HoldLost || !strings.Contains(last.Reason, "not renewed in time") {
-			t.Errorf("without Redis, hold sent %+v and returned %v; want lost (not renewed in time) and nil", last, err)
+			t.Errorf(`while Redis is down, hold() streamed %+v and returned %v; want a "lost" event (not renewed in time) and no error`, last, err)
 		}
 		if d := time.Since(began); d > 13*time.Second {
 			t.Errorf("the loss was reported after %v, want at most 13s", d)
@@ -777,13 +777,13 @@ func TestClientThatStopsReadingKeepsLockUntilDeadline(t *testing.T) {
 				return nil
 			})
 			if err != nil {
-				t.Errorf("%s: hold = %v, want nil", c.name, err)
+				t.Errorf("%s: hold() = %v, want nil", c.name, err)
 			}
 			if early := time.Until(deadline); c.kept != (early <= 0) || early < -60*time.Millisecond {
-				t.Errorf("%s: the lock was released %v before the client's last deadline; want it held until that deadline: %v", c.name, early, c.kept)
+				t.Errorf("%s: the lock was released %v before the client's last deadline; want (held until that deadline) = %v", c.name, early, c.kept)
 			}
 			if h := w.info(c.name).Holder; h != nil {
-				t.Errorf("%s: held by %v, want the lock free", c.name, h)
+				t.Errorf("%s: lock holder after hold() returned = %v, want none", c.name, h)
 			}
 			synctest.Wait()
 			if w.table.waiters.InUse() != 0 || len(w.table.live) != 0 {
@@ -794,7 +794,7 @@ func TestClientThatStopsReadingKeepsLockUntilDeadline(t *testing.T) {
 		began := time.Now()
 		err := w.table.hold(ctx, "busy", mustQuery(t, 3000, 60000), func(api.HoldEvent) error { return syscall.EPIPE })
 		if d := time.Since(began); err == nil || d > time.Second {
-			t.Errorf("hold of a disconnected waiter = %v after %v, want an error within 1s", err, d)
+			t.Errorf("hold() for a waiter that disconnected = %v after %v, want an error within 1s", err, d)
 		}
 	})
 }

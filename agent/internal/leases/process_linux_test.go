@@ -57,7 +57,7 @@ func TestStreamedLockDoesNotWatchForClientProcessExit(t *testing.T) {
 		defer leave()
 		err := w.table.hold(ctx, "job", q, func(api.HoldEvent) error {
 			if got := len(w.table.processes.byPID); got != 0 {
-				t.Errorf("hold watches %d processes, want none", got)
+				t.Errorf("hold() watches %d processes for exit, want none", got)
 			}
 			leave()
 			return nil

@@ -31,7 +31,7 @@ func TestLeaseMovesToTheAgentThatResumesIt(t *testing.T) {
 			for step, agent := range []*Table{second, w.table, second} {
 				time.Sleep(pause)
 				if renewed, err := agent.renew(ctx, "demo", request); err != nil || renewed.Fence != lease.Fence {
-					t.Fatalf("renewal %d: got %+v, %v; want the original fence", step, renewed, err)
+					t.Fatalf("renew call %d (alternating between two agents) = %+v, %v; want the original fencing token", step, renewed, err)
 				}
 			}
 			if _, err := w.table.release(ctx, "demo", request); err != nil {
@@ -70,7 +70,7 @@ func TestPendingRenewalDoesNotReclaimLeaseMovedToAnotherAgent(t *testing.T) {
 		wantProblem(t, "the renewal that was left behind", <-leftBehind, http.StatusConflict, api.KindLockLost, "demo")
 		renewed, err := second.renew(ctx, "demo", request)
 		if err != nil || renewed.Fence != lease.Fence {
-			t.Errorf("the next renewal at the second agent: got %+v, %v; want the original fence", renewed, err)
+			t.Errorf("the next renew at the second agent = %+v, %v; want the original fencing token", renewed, err)
 		}
 	})
 }

@@ -24,12 +24,12 @@ func TestRingKeepsRecentLogLines(t *testing.T) {
 	l.Debug("in force")
 	lines, last := r.After(0)
 	if len(lines) != 2 || last != 2 {
-		t.Fatalf("After(0) = %+v, %d; want 2 lines and 2", lines, last)
+		t.Fatalf("After(0) = %+v, %d; want 2 lines and the last sequence number 2", lines, last)
 	}
 	got := lines[0].Text
 	want := `gone: member=a err="no route" n=3`
 	if got != want || lines[0].Logger != "peer.gossip" || lines[0].Level != "warn" {
-		t.Errorf("first line = %+v, want %s from peer.gossip at warn", lines[0], want)
+		t.Errorf(`first log line = %+v, want %s from the logger "peer.gossip" at level warn`, lines[0], want)
 	}
 	if got, _ := r.After(1); len(got) != 1 || got[0].Text != "in force" {
 		t.Errorf("After(1) = %+v, want only the second line", got)
@@ -45,7 +45,7 @@ func TestRingKeepsRecentLogLines(t *testing.T) {
 	}
 	lines, last = r.After(0)
 	if len(lines) > 1000 || len(lines) < 900 || last != 5002 || lines[len(lines)-1].Seq != last || len(lines[0].Text) > 2010 {
-		t.Errorf("%d lines are kept, the last is %d; want 900 to 1000 truncated lines, up to 5002", len(lines), last)
+		t.Errorf("after logging 5002 lines, After(0) returned %d lines and the last sequence number %d; want 900 to 1000 truncated lines, ending with line 5002", len(lines), last)
 	}
 }
 
@@ -60,7 +60,7 @@ func TestWaitBlocksUntilALineIsLogged(t *testing.T) {
 		}
 		r.Accept("peer", hclog.Info, "x")
 		if got := <-said; got != "<nil>" {
-			t.Errorf("Wait = %s, want nil", got)
+			t.Errorf("Wait after a line was logged = %s, want nil", got)
 		}
 	})
 }

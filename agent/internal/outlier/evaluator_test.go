@@ -105,7 +105,7 @@ func TestOneHostCannotCauseOrPreventEjection(t *testing.T) {
 				out = out || j.Tick(true) != ""
 			}
 			if out != c.out {
-				t.Errorf("ejected = %v, want %v", out, c.out)
+				t.Errorf("Tick ejected the instance = %v, want %v", out, c.out)
 			}
 		})
 	}

@@ -28,6 +28,6 @@ func TestReportWithImpossibleCountsIsRejected(t *testing.T) {
 	}
 	err := d.ReportOutcomes("web", api.Outcomes{Instances: []api.InstanceOutcomes{{Node: "a", Requests: 5, Failed: 2}}})
 	if got := d.takeCounts()["web"][d.cfg.State().Find("web").Endpoints[0]]; err != nil || got != (Count{5, 2}) {
-		t.Errorf("count after a valid report = %v, %v; want {5 2}", got, err)
+		t.Errorf("count after a valid ReportOutcomes = %v, error %v; want 5 requests, of which 2 failed", got, err)
 	}
 }

@@ -66,6 +66,6 @@ func TestKernelOwnsIsTrueOnlyForLocalAddresses(t *testing.T) {
 		}
 	}
 	if kernel.Owns(netip.MustParseAddr("203.0.113.87")) {
-		t.Error("another host's address counts as this host's")
+		t.Error("Owns = true for another host's address, want false")
 	}
 }

@@ -97,7 +97,7 @@ func (w *world) play(t *testing.T, script string) {
 		}
 		w.sleep(250 * time.Millisecond)
 		if got, _ := w.watcher.Warning("web"); got.Cause != want {
-			t.Fatalf("step %d: the warning is %q, want %q", i+1, got.Cause, want)
+			t.Fatalf(`step %d: Warning("web").Cause = %q, want %q`, i+1, got.Cause, want)
 		}
 	}
 }
@@ -139,7 +139,7 @@ func TestCrashLoopCausesFewChangesAndOneLogLine(t *testing.T) {
 		w := newWorld(t)
 		w.play(t, crashLoop+strings.Repeat("open looping pass close looping ", 1000))
 		if lines := strings.Count(w.log.String(), "\n"); w.changes != 11 || lines != 1 {
-			t.Errorf("got %d changes and %d log lines, want 11 and 1", w.changes, lines)
+			t.Errorf("the crash loop caused %d change notifications and %d log lines, want 11 notifications and 1 line", w.changes, lines)
 		}
 	})
 }
@@ -149,7 +149,7 @@ func TestLookupsStopAfterDeregistration(t *testing.T) {
 		w := newWorld(t)
 		w.play(t, "5s pass 5s deregister 5s 5s")
 		if want := 1 + 5*4 + 1; w.lookups != want || w.changes != 0 {
-			t.Errorf("got %d port lookups and %d change notifications, want %d and 0", w.lookups, w.changes, want)
+			t.Errorf("got %d port lookups and %d change notifications, want %d lookups and no notification", w.lookups, w.changes, want)
 		}
 	})
 }

@@ -38,7 +38,7 @@ func expectResult(t *testing.T, err error, want string) {
 		got = p.Detail + "; " + p.Fix
 	}
 	if !strings.Contains(got, want) {
-		t.Errorf("result = %q, want it to contain %q", got, want)
+		t.Errorf("error text of the registry call = %q, want it to contain %q", got, want)
 	}
 }
 

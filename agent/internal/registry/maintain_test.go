@@ -60,7 +60,7 @@ func runScenario(t *testing.T, s Service, steps string) {
 				}
 			}
 			if err != nil {
-				t.Fatalf("%s: step %d: %v", steps, i+1, err)
+				t.Fatalf("script %s: step %d failed: %v", steps, i+1, err)
 			}
 		}
 	})

@@ -27,7 +27,7 @@ func TestPortIsWatchedOnlyIfProbedAndNoCheckToleratesFailures(t *testing.T) {
 		s.Port = 80
 		tt.change(&s)
 		if got := openRegistry(t, newDisk(), s).watchedAddr("web"); got.IsValid() != tt.want {
-			t.Errorf("%s: watchedAddr = %v; want a valid address: %v", name, got, tt.want)
+			t.Errorf("%s: watchedAddr = %v; want IsValid() = %v", name, got, tt.want)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestEveryFieldIsStored(t *testing.T) {
 	for _, sample := range []any{service, service.Service, check} {
 		for field, value := range reflect.ValueOf(sample).Fields() {
 			if value.IsZero() != slices.Contains(notStored, field.Name) {
-				t.Errorf("give %T.%s a value here, or list it in notStored", sample, field.Name)
+				t.Errorf("field %T.%s must either have a nonzero value in this test's sample or be listed in notStored, but not both", sample, field.Name)
 			}
 		}
 	}

@@ -53,7 +53,7 @@ func TestFilesOfReleases(t *testing.T) {
 			t.Errorf("%s: rewritten file = %s, error %v, warnings %v; want the same state and no warnings", release, written, err, r.Warnings())
 		}
 		if release != "v0.1.0" && !bytes.Equal(written, data) {
-			t.Errorf("the format has changed: got\n%s\nwant\n%s", written, data)
+			t.Errorf("the rewritten state file differs from the release's file: got\n%s\nwant\n%s", written, data)
 		}
 	}
 }
@@ -120,7 +120,7 @@ func TestSchemaV3IsUsedOnlyWhenNeeded(t *testing.T) {
 			before := disk.file(stateFileName)
 			mustRegister(t, openRegistry(t, disk), s)
 			if !strings.Contains(before, schemaV2) || !strings.Contains(disk.file(stateFileName), schemaV3) {
-				t.Errorf("stored %s, and then %s; want schema v2 and then v3", before, disk.file(stateFileName))
+				t.Errorf("state file before the second registration = %s, after = %s; want schema v2 before and v3 after", before, disk.file(stateFileName))
 			}
 			r := openRegistry(t, disk)
 			s.Owner = new(os.Geteuid())
@@ -128,7 +128,7 @@ func TestSchemaV3IsUsedOnlyWhenNeeded(t *testing.T) {
 			got := r.Services()
 			want := []Service{s, other}
 			if !reflect.DeepEqual(got, want) {
-				t.Errorf("after a restart: got %+v, want %+v", got, want)
+				t.Errorf("Services() after a restart = %+v, want %+v", got, want)
 			}
 			if err := r.Deregister(t.Context(), "api"); err != nil || disk.file(stateFileName) != before {
 				t.Errorf("Deregister = %v, state file %s; want the earlier v2 file", err, disk.file(stateFileName))

@@ -18,7 +18,7 @@ func luminance(t *testing.T, hex string) float64 {
 	t.Helper()
 	var rgb [3]uint8
 	if _, err := fmt.Sscanf(hex, "%02x%02x%02x", &rgb[0], &rgb[1], &rgb[2]); err != nil {
-		t.Fatalf("colour %q: %v", hex, err)
+		t.Fatalf("parsing the hex colour %q failed: %v", hex, err)
 	}
 	sum := 0.0
 	for i, weight := range []float64{0.2126, 0.7152, 0.0722} {

@@ -152,9 +152,9 @@ alive a (exit 0, 1 d 23 h ago) run:12+0 run:25+0 run:37+0 run:62+0 run:75+0
 			History: api.History{Runs: tt.runs},
 		})
 		if all := append(v.Elections.Rows, v.Jobs.Rows...); len(all) != 1 {
-			t.Errorf("%s: %d timelines, want 1", tt.name, len(all))
+			t.Errorf("%s: the page has %d timelines, want 1", tt.name, len(all))
 		} else if got := describeWork(all[0]); got != tt.want {
-			t.Errorf("%s: got\n%swant\n%s", tt.name, got, tt.want)
+			t.Errorf("%s: the timeline is\n%swant\n%s", tt.name, got, tt.want)
 		}
 	}
 }
@@ -187,7 +187,7 @@ func TestPageStaysShortForALargeCluster(t *testing.T) {
 	s := crowdedSnapshot()
 	v := web.NewView(s)
 	if l := v.Locks; len(l.Rows) != 1 || l.Total != "1 lock; 1024 more in elections" {
-		t.Errorf("the lock table has %d rows and the total %s; want 1 row and 1024 more in elections", len(l.Rows), l.Total)
+		t.Errorf(`the lock table has %d rows and the Total text %s; want 1 row and "1 lock; 1024 more in elections"`, len(l.Rows), l.Total)
 	}
 	if e := v.Elections.Rows[0]; len(e.Lanes) != 8 || e.Lanes[0].Name != "host-0900.example.com" || e.More != "and 992 more" {
 		t.Errorf("the timeline has %d host rows starting with %s, and the note %s; want 8 rows starting with host-0900, and 992 more", len(e.Lanes), e.Lanes[0].Name, e.More)
@@ -195,7 +195,7 @@ func TestPageStaysShortForALargeCluster(t *testing.T) {
 	s.Query = web.Query{Kind: web.KindElection, Name: "mail"}
 	v = web.NewView(s)
 	if shards := v.Detail.Tables[0]; shards.Note != "200 of 1024; use the filter to find the rest" || shards.Rows[10].Cells[0].Text != "10" {
-		t.Errorf("shard table note = %s, row 10 = %+v; want 200 of 1024 and shard 10", shards.Note, shards.Rows[10])
+		t.Errorf(`shard table note = %s, row 10 = %+v; want a note that says "200 of 1024", and shard 10 in row 10`, shards.Note, shards.Rows[10])
 	}
 	if raw, err := json.Marshal(v); err != nil || len(raw) > 250_000 {
 		t.Errorf("the view of the election has %d bytes: %v; want at most 250000", len(raw), err)
@@ -288,12 +288,12 @@ Runs: 24 Nov 11:30:00 | b | 1 min | lost its lock | released by force | 9970`},
 			}
 		}
 		if got.String() != tt.want {
-			t.Errorf("%s %s: got\n%s\nwant\n%s", tt.kind, tt.name, got.String(), tt.want)
+			t.Errorf("the detail page of %s %s shows\n%s\nwant\n%s", tt.kind, tt.name, got.String(), tt.want)
 		}
 	}
 	s.Query = web.Query{}
 	if got := web.NewView(s).Services.Rows[0].FailureReason; got != "a: tcp check 10.0.0.1:80: refused" {
-		t.Errorf("FailureReason = %q, want a's refused TCP check", got)
+		t.Errorf(`FailureReason = %q, want it to describe the refused TCP check on host "a"`, got)
 	}
 }
 

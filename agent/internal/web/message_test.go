@@ -26,7 +26,7 @@ func TestCommandsAreShownAsCode(t *testing.T) {
 		got = append(got, match[1])
 	}
 	if want := []string{"peer forget NAME", "peer history a", "peer locks", "peer status"}; !slices.Equal(got, want) {
-		t.Errorf("got the commands %q, want %q", got, want)
+		t.Errorf("commands rendered as <code> on the page = %q, want %q", got, want)
 	}
 	for _, want := range []string{"`reboot`", "`halt`", "see peer history a or peer locks, not `this"} {
 		if !strings.Contains(visibleText(page), want) {

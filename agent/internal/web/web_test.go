@@ -144,7 +144,7 @@ func FuzzRender(f *testing.F) {
 					t.Fatalf("input %q changes the page's HTML structure: element %d is %q", s, i, got[i])
 				}
 			}
-			t.Fatalf("%q shortens the page to %d elements of %d", s, len(got), len(want))
+			t.Fatalf("with the input %q the page has %d HTML elements, want %d", s, len(got), len(want))
 		}
 	})
 }
@@ -303,11 +303,11 @@ func TestServiceTableExplainsRotation(t *testing.T) {
 		for _, i := range r.Instances {
 			instances = append(instances, i.Text+map[string]string{"unwell": "!!", "standby": "!"}[i.Kind])
 			if i.Kind != "more" && !strings.HasPrefix(i.Title, "[fd00::1]:80, ") {
-				t.Errorf("%s: the title is %s, want it to start with the address", tt.name, i.Title)
+				t.Errorf("%s: the instance's Title = %s, want it to start with the instance's address", tt.name, i.Title)
 			}
 		}
 		if got := fmt.Sprintf("%s %s (%s): %s", r.State, r.Rotation, r.Note, strings.Join(instances, ", ")); got != tt.want {
-			t.Errorf("%s:\ngot  %s\nwant %s", tt.name, got, tt.want)
+			t.Errorf("%s: row of the service table:\ngot  %s\nwant %s", tt.name, got, tt.want)
 		}
 	}
 	v := web.NewView(web.Snapshot{ServicesProblem: api.NewProblem(503, api.KindNotJoined, "this peer is starting", "wait")}).Services
@@ -409,7 +409,7 @@ func TestLockTableShowsHoldersWaitersAndRedisErrors(t *testing.T) {
 	l := v.Locks.Rows[0]
 	if l.Node != "b" || l.Process != "make, pid 7, for 12 min" || l.HolderState != "failed" || l.Fence != "18446744073709551615" ||
 		l.Remaining != "8.2 s of 15 s" || l.Link != "/?lock=deploy%2Feu" || l.Waiters[0].Text != "a, pid 9" || l.Waiters[1].Text != "c" {
-		t.Errorf("row of the held lock = %+v, want the failed holder b, 8.2 s left, and the waiters a and c", l)
+		t.Errorf(`row of the held lock = %+v, want the failed holder "b", 8.2 s left, and the waiters "a" and "c"`, l)
 	}
 	if l := v.Locks.Rows[1]; l.State != "freed" || l.Node != "nobody yet" || l.Remaining != "–" || l.HolderState != "" {
 		t.Errorf("row of a lock with only waiters = %+v, want state freed and no holder", l)
@@ -426,11 +426,11 @@ func TestLockTableShowsHoldersWaitersAndRedisErrors(t *testing.T) {
 	}
 	s.LocksProblem = api.NewProblem(502, api.KindRedis, "refuses the password", "mend it")
 	if l := web.NewView(s).Locks; !strings.Contains(l.Problem, "refuses the password") || l.Fix[0].Text != "mend it" || l.Tone != "bad" || l.Empty || len(l.Rows) != 0 {
-		t.Errorf("locks during a Redis error = %+v, want the problem, its fix and tone bad", l)
+		t.Errorf(`lock table during a Redis error = %+v, want the error, its suggested fix and Tone "bad"`, l)
 	}
 	s.LocksProblem = api.NewProblem(503, api.KindNoRedis, "", "set redis.url")
 	if l := web.NewView(s).Locks; l.Tone != "" || l.Problem == "" {
-		t.Errorf("locks without Redis configured = %+v, want a problem with no tone", l)
+		t.Errorf("lock table without Redis configured = %+v, want an error message with an empty Tone", l)
 	}
 }
 
@@ -439,11 +439,11 @@ func TestCheckMarkIsShownOnlyWhenHealthy(t *testing.T) {
 	s := snapshot("x")
 	if v := web.NewView(s); v.Verdict.State != "bad" || !strings.HasPrefix(v.Title, "✕") || v.Checks[0].State != "fail" ||
 		v.Seeds[0].State != "fail" || v.Facts[0].Tone != "bad" || v.Facts[2].Tone != "bad" {
-		t.Errorf("unhealthy view = %+v, want the verdict, title, check, seed and facts marked as failing", v)
+		t.Errorf("page view of an unhealthy agent = %+v, want the health summary, title, check, seed and facts marked as failing", v)
 	}
 	s.Status.Verdict.OK = true
 	if v := web.NewView(s); v.Verdict.State != "ok" || !strings.HasPrefix(v.Title, "✓") {
-		t.Errorf("healthy verdict = %+v, want ok and a check mark in the title", v.Verdict)
+		t.Errorf("health summary of a healthy agent = %+v, want OK and a check mark in the page title", v.Verdict)
 	}
 }
 
@@ -520,16 +520,16 @@ func checkAccessible(t *testing.T, page string) {
 		}
 		for _, a := range n.Attr {
 			if a.Key == "style" || strings.HasPrefix(a.Key, "on") {
-				t.Errorf("%s has %s, which the content policy forbids", n.Data, a.Key)
+				t.Errorf("a <%s> element has the attribute %s, which the Content-Security-Policy forbids", n.Data, a.Key)
 			}
 		}
 	}
 	if live != 1 {
-		t.Errorf("%d live regions, want one: the verdict", live)
+		t.Errorf("the page has %d ARIA live regions, want 1 (the health summary)", live)
 	}
 	for n := range root.Descendants() {
 		if ref := attr(n, "aria-labelledby"); ref != "" && !ids[ref] {
-			t.Errorf("aria-labelledby names %s, which is not there", ref)
+			t.Errorf("aria-labelledby refers to the id %s, which no element has", ref)
 		}
 	}
 }
@@ -550,10 +550,10 @@ func TestColourSchemesHaveEnoughContrast(t *testing.T) {
 		for _, ground := range []string{"paper", "raised", "suspect-wash", "failed-wash"} {
 			for _, ink := range []string{"ink", "soft", "accent", "alive", "suspect", "failed", "left"} {
 				if colour[ink] == "" || colour[ground] == "" {
-					t.Fatalf("%s: no colour %s or %s", name, ink, ground)
+					t.Fatalf("colour scheme %s does not define both of the colours %s and %s", name, ink, ground)
 				}
 				if c := contrast(t, colour[ink], colour[ground]); c < 4.5 {
-					t.Errorf("%s: %s on %s has a contrast of %.2f, want 4.5", name, ink, ground, c)
+					t.Errorf("colour scheme %s: text colour %s on background %s has a contrast ratio of %.2f, want at least 4.5", name, ink, ground, c)
 				}
 			}
 		}

@@ -33,7 +33,7 @@ func TestAbandonedDialDoesNotFailTheNextCall(t *testing.T) {
 	})
 	defer rdb.Close()
 	if err := rdb.Ping(first).Err(); !errors.Is(err, context.Canceled) {
-		t.Fatalf("first call: got %v, want it cancelled", err)
+		t.Fatalf("the first Ping = %v, want context.Canceled", err)
 	}
 	close(left)
 	for rdb.PoolStats().IdleConns == 0 {

@@ -41,7 +41,7 @@ func TestErrorRepliesMapToMessagesAndFixes(t *testing.T) {
 		cause := err.Cause
 		fix := err.Fix
 		if cause != tt.cause || err.Error() != tt.text {
-			t.Errorf("%s\n got %q: %q\nwant %q: %q", tt.reply, cause, err, tt.cause, tt.text)
+			t.Errorf("classifyReply(%s)\n got cause %q, text %q\nwant cause %q, text %q", tt.reply, cause, err, tt.cause, tt.text)
 		}
 		if cause != CauseOther && fix == "" {
 			t.Errorf("the error for reply %s suggests no fix", tt.reply)
@@ -71,7 +71,7 @@ func TestErrorNamesTheCommandThatRedisRefused(t *testing.T) {
 		err := classifyReply("", errors.New(reply), reply)
 		nameRefusedCommand(err, source)
 		if err.Error() != want || err.Action != Final {
-			t.Errorf("%s\n got %q, action %d\nwant %q, final", reply, err, err.Action, want)
+			t.Errorf("nameRefusedCommand for the reply %s\n got text %q, action %d\nwant text %q, action Final", reply, err, err.Action, want)
 		}
 	}
 }

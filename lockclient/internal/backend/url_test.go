@@ -65,7 +65,7 @@ func TestPasswordInURLIsNeverShown(t *testing.T) {
 				opt, err := parseURL(raw)
 				shown, secret := RedactURL(raw)
 				if out := fmt.Sprint(shown, err); !secret || strings.Contains(out, "4711") || strings.Contains(out, "Zebra") {
-					t.Errorf("%s: shown as %q (secret: %v), error %v, want the password hidden", raw, shown, secret, err)
+					t.Errorf("RedactURL(%s) = %q, %v and parseURL error = %v; want true, and no password in either text", raw, shown, secret, err)
 				}
 				if err != nil && written != password {
 					t.Errorf("parseURL(%s) failed: %v", raw, err)

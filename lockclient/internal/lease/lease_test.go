@@ -34,7 +34,7 @@ func TestHolderSchedulesRenewals(t *testing.T) {
 		settled = false
 		step.do()
 		if renew != step.renew || settled != step.settled || !h.WakeAt().Equal(at(step.wake).Time) || h.ValidUntil != at(step.until) {
-			t.Fatalf("%s: renew = %v, settled = %v, WakeAt = %v, ValidUntil = %v, want %+v", step.what, renew, settled, h.WakeAt().Sub(at(0).Time), h.ValidUntil.Sub(at(0)), step)
+			t.Fatalf(`holder after the step "%s": renew = %v, settled = %v, WakeAt = %v, ValidUntil = %v, want %+v`, step.what, renew, settled, h.WakeAt().Sub(at(0).Time), h.ValidUntil.Sub(at(0)), step)
 		}
 	}
 	if suspended := (Moment{at(7000).Time, 11 * time.Second}); h.Valid(suspended) {
@@ -56,7 +56,7 @@ func TestWaiterAcceptsOnlyAFreshGrant(t *testing.T) {
 		}
 		w.RecordGrant(Grant{Fence: tt.fence})
 		if g, ask := w.Next(at(tt.now)); (g.Fence != 0) != tt.take || ask != tt.ask {
-			t.Errorf("case %+v: Next = %+v, %v, want a grant only if take is set, and a second result equal to ask", tt, g, ask)
+			t.Errorf(`case %+v: Waiter.Next = %+v, %v; want a grant exactly if the case's "take" is true, and a second result equal to its "ask"`, tt, g, ask)
 		}
 	}
 }

@@ -33,7 +33,7 @@ func TestModelInvariantsCatchPlantedBugs(t *testing.T) {
 		r := m.search(1_000_000)
 		t.Logf("bug %d: %s after %v (%d states, %v)", tt.bug, r.wrong, r.trace, len(r.nodes), r.took.Round(time.Millisecond))
 		if !strings.Contains(r.wrong, tt.want) {
-			t.Errorf("bug %d: violation = %q, want %q", tt.bug, r.wrong, tt.want)
+			t.Errorf("planted bug %d: the model search reported the violation %q, want %q", tt.bug, r.wrong, tt.want)
 		}
 	}
 }

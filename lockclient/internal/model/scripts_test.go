@@ -169,7 +169,7 @@ func TestAtLeastOutlivesALateRenewal(t *testing.T) {
 			t.Fatal(err)
 		}
 		if _, err := rdb.Eval(t.Context(), renew, []string{key}, id, 15000).Result(); err != nil || id == "" {
-			t.Fatalf("renewal of %q: %v", id, err)
+			t.Fatalf("running renew.lua for holder ID %q: error = %v, want a nonempty ID and no error", id, err)
 		}
 		if left := rdb.PTTL(t.Context(), key).Val(); left < 59*time.Minute {
 			t.Errorf("the lock expires in %v, want an hour", left)

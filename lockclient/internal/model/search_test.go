@@ -331,7 +331,7 @@ func TestModelSearchFindsNoInvariantViolation(t *testing.T) {
 		if r.wrong != "" {
 			t.Errorf("invariant violated: %s, after the steps %v", r.wrong, r.trace)
 		} else if !r.complete {
-			t.Error("the search is not complete")
+			t.Error("the model search stopped before it had explored every state")
 		}
 	}
 }

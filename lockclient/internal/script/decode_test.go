@@ -98,7 +98,7 @@ func checkValue(t *testing.T, s string) {
 			t.Errorf("%q: DecodeValue = %+v, %v, want %+v", s, got, ok, want)
 		}
 		if got, err := DecodeState([]any{"1", int64(0), r.ID, "9|5|P|x|ch|" + r.Meta}); err != nil || !slices.Equal(got.Waiters, []Meta{want.Meta}) {
-			t.Errorf("%q as a waiter: got %+v, %v, want %+v", s, got, err, want)
+			t.Errorf("DecodeState with the waiter metadata %q = %+v, %v; want one waiter with the Meta of %+v", s, got, err, want)
 		}
 	}
 }

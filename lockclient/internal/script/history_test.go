@@ -72,7 +72,7 @@ func TestCrashLoopDoesNotEvictTheLastSuccessOrOtherJobs(t *testing.T) {
 		h.run("loop", "job", "1")
 	}
 	if got := h.exitCodes("loop"); !slices.Equal(got, []int{1, 1, 1, 1, 1, 1, 1, 1, 1, 0}) {
-		t.Errorf("exit codes of loop = %v, want nine failures and the last success", got)
+		t.Errorf(`recorded exit codes of the job "loop" = %v, want nine failures and the last success`, got)
 	}
 
 	h.MaxBytes = 2600 // too small for three full histories plus nightly's
@@ -85,13 +85,13 @@ func TestCrashLoopDoesNotEvictTheLastSuccessOrOtherJobs(t *testing.T) {
 		sum += size
 	}
 	if total := h.server.HGet("peer:history:{v1}:runs", ""); total != fmt.Sprint(sum) || int(sum) > h.MaxBytes {
-		t.Errorf("the total is %s, and the sizes add up to %v, want them equal and within MaxBytes", total, sum)
+		t.Errorf("the stored total history size is %s and the sizes per job add up to %v, want them equal and at most MaxBytes", total, sum)
 	}
 	if loop := h.exitCodes("loop"); len(loop) == 10 || !slices.Contains(loop, 0) {
 		t.Errorf("exit codes of the job \"loop\" = %v, want fewer than 10, including the success", loop)
 	}
 	if got := h.exitCodes("nightly"); len(got) != 3 {
-		t.Errorf("exit codes of nightly = %v, want all 3 runs", got)
+		t.Errorf(`recorded exit codes of the job "nightly" = %v, want all 3 runs`, got)
 	}
 }
 
@@ -104,13 +104,13 @@ func TestFloodOfNamesDoesNotEvictOtherJobs(t *testing.T) {
 		h.run(fmt.Sprint("order-", i), "job", "0")
 	}
 	if names := h.members("names"); len(names) != h.MaxNames || names[0] != "nightly" || names[1] != "deploy" {
-		t.Errorf("names = %q, want MaxNames of them, starting with nightly and deploy", names)
+		t.Errorf(`job names in the history = %q, want MaxNames names, starting with "nightly" and "deploy"`, names)
 	}
 	if groups := h.members("groups"); len(groups) != h.MaxGroups || !slices.Contains(groups, "nightly") {
-		t.Errorf("groups = %q, want MaxGroups of them, including nightly", groups)
+		t.Errorf(`history summaries = %q, want MaxGroups summaries, including "nightly"`, groups)
 	}
 	if fields, _ := h.server.HKeys("peer:history:{v1}:runs"); len(fields) != h.MaxNames+h.MaxGroups+1 {
-		t.Errorf("hash fields = %q, want one for each name and group, and the total", fields)
+		t.Errorf("fields of the Redis hash of runs = %q, want MaxNames + MaxGroups fields, plus 1 for the total size", fields)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestOneOffNamesDoNotEvictRecurringNames(t *testing.T) {
 			h.run(fmt.Sprint("order-", i), kind, "0")
 		}
 		if got, want := h.members("groups"), []string{"order-19", "deploy", "nightly", "scheduler"}; !slices.Equal(got, want) {
-			t.Errorf("after a flood of the kind %s: got %q, want %q", kind, got, want)
+			t.Errorf("history summaries after 20 one-off runs of kind %s = %q, want %q", kind, got, want)
 		}
 	}
 }
@@ -145,11 +145,11 @@ func TestShortLivedNamesDoNotEvictWatchedNames(t *testing.T) {
 			h.run(fmt.Sprint("nightly/", i/2), kind, "0") // these only look like shards
 		}
 		if got, want := h.members("groups"), []string{"nightly/9", "scheduler", "mail", "nightly"}; !slices.Equal(got, want) {
-			t.Errorf("%s: got the summaries %q, want %q", kind, got, want)
+			t.Errorf("history summaries after a flood of runs of kind %s = %q, want %q", kind, got, want)
 		}
 		want := []string{"nightly", "scheduler", "mail/0", "nightly/5", "nightly/6", "nightly/7", "nightly/8", "nightly/9"}
 		if got := h.members("names"); !slices.Equal(got, want) {
-			t.Errorf("%s: got the names %q, want %q", kind, got, want)
+			t.Errorf("job names in the history after a flood of runs of kind %s = %q, want %q", kind, got, want)
 		}
 	}
 }
@@ -162,7 +162,7 @@ func TestSemaphoresDoNotEvictAPeriodicJob(t *testing.T) {
 		h.run(fmt.Sprint("tenant-", i/2), "slots", "0")
 	}
 	if groups, runs := h.members("groups"), h.exitCodes("nightly"); !slices.Contains(groups, "nightly") || len(runs) != 2 {
-		t.Errorf("the summaries are %q, and nightly has %d runs, want its summary and 2 runs", groups, len(runs))
+		t.Errorf(`history summaries = %q, and the job "nightly" has %d runs; want a summary and 2 runs for "nightly"`, groups, len(runs))
 	}
 }
 
@@ -176,7 +176,7 @@ func TestJobsAreStillRecordedWhenShardsExceedTheNameLimit(t *testing.T) {
 	h.run("deploy", "job", "0")
 	want := []string{"nightly", "mail/4", "mail/5", "mail/6", "mail/7", "mail/8", "mail/9", "deploy"}
 	if got := h.members("names"); !slices.Equal(got, want) {
-		t.Errorf("names = %q, want %q", got, want)
+		t.Errorf("job names in the history = %q, want %q", got, want)
 	}
 }
 
@@ -188,7 +188,7 @@ func TestExpiredSummariesAreEvictedForNewOnes(t *testing.T) {
 	h.now = h.now.Add(h.Retention)
 	h.run("deploy", "job", "0")
 	if groups := h.members("groups"); !slices.Contains(groups, "deploy") {
-		t.Errorf("groups = %q, want deploy among them", groups)
+		t.Errorf(`history summaries = %q, want them to include "deploy"`, groups)
 	}
 }
 
@@ -198,6 +198,6 @@ func TestHistoryIsResetIfRedisEvictsItsNameIndex(t *testing.T) {
 	h.server.Del("peer:history:{v1}:names")
 	h.run("new", "job", "0")
 	if len(h.exitCodes("old")) != 0 || len(h.exitCodes("new")) != 1 {
-		t.Errorf("exit codes: old %v, new %v, want no old run and one new run", h.exitCodes("old"), h.exitCodes("new"))
+		t.Errorf(`recorded exit codes: job "old" %v, job "new" %v; want no run of "old" and one run of "new"`, h.exitCodes("old"), h.exitCodes("new"))
 	}
 }

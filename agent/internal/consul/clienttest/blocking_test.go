@@ -69,7 +69,7 @@ func (j *comparer) compareWakeups(what, touches string, change func()) {
 	for _, r := range blockingRoutes {
 		w := wait{j.consul.waitFor(ctx, r.path, 0, "1ms"), j.peer.waitFor(ctx, r.path, 0, "1ms"), make(chan uint64, 1)}
 		if w.theirs == 0 || w.ours == 0 {
-			j.t.Fatalf("%s: Consul has the index %d, peer %d; want both nonzero", r.path, w.theirs, w.ours)
+			j.t.Fatalf("GET %s: Consul returned index %d and the peer agent index %d, want both nonzero", r.path, w.theirs, w.ours)
 		}
 		go func() { w.ended <- j.peer.waitFor(ctx, r.path, w.ours, "1m") }()
 		waits = append(waits, w)
@@ -157,7 +157,7 @@ func (j *comparer) changesOfOneNode() {
 func (j *comparer) changesOfAnotherNode() {
 	var seed string
 	if _, body := j.peer.do(j.t, "GET", "status/leader", nil, ""); json.Unmarshal([]byte(body), &seed) != nil {
-		j.t.Fatalf("status/leader: %s, want a JSON string", body)
+		j.t.Fatalf("GET status/leader = %s, want a JSON string", body)
 	}
 	write := func(path, body string, present bool) {
 		if status, answer := j.consul.do(j.t, "PUT", path, nil, body); status != http.StatusOK {

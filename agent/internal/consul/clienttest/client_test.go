@@ -103,12 +103,12 @@ func TestConsulClientWatchSeesEachChange(t *testing.T) {
 			entries, meta, err := health.Service("web", "", true, (&consulapi.QueryOptions{WaitIndex: index, WaitTime: time.Minute}).WithContext(ctx))
 			if err != nil {
 				if ctx.Err() == nil {
-					t.Errorf("read: %v", err)
+					t.Errorf("the blocking Health.Service query failed: %v", err)
 				}
 				return
 			}
 			if meta.LastIndex == 0 || !meta.KnownLeader || meta.LastIndex < index {
-				t.Errorf("meta %+v after index %d, want a known leader and a nonzero index that does not decrease", meta, index)
+				t.Errorf("Health.Service returned QueryMeta %+v for WaitIndex %d, want KnownLeader and a nonzero LastIndex that does not decrease", meta, index)
 			}
 			if meta.LastIndex != index && (index == 0 || !slices.Equal(addrs(entries), last)) {
 				last = addrs(entries)
@@ -122,7 +122,7 @@ func TestConsulClientWatchSeesEachChange(t *testing.T) {
 		select {
 		case r := <-seen:
 			if !slices.Equal(r.addrs, want) {
-				t.Errorf("%s: got %v, want %v", what, r.addrs, want)
+				t.Errorf("%s: the watch returned the addresses %v, want %v", what, r.addrs, want)
 			}
 		case <-time.After(30 * time.Second):
 			t.Fatalf("%s: the watch returned nothing in 30s", what)
@@ -164,7 +164,7 @@ func TestConsulClientReadsCatalogAndHealth(t *testing.T) {
 			break
 		}
 		if time.Now().After(end) {
-			t.Fatalf("instances of web: %v, %v; want 2", all, err)
+			t.Fatalf(`instances of the service "web" = %v, error %v; want 2 instances`, all, err)
 		}
 	}
 	check := func(what string, got any, err error, want string) {
@@ -190,11 +190,11 @@ func TestConsulClientReadsCatalogAndHealth(t *testing.T) {
 
 	nodes, _, err := c.Catalog().Nodes(&consulapi.QueryOptions{Near: "_agent"})
 	if err != nil || len(nodes) != 2 || nodes[0].Node != "a" || nodes[0].Address != "127.0.0.1" || nodes[0].Meta["zone"] != "z-a" {
-		t.Errorf("Catalog.Nodes = %+v, %v; want 2 nodes, a first", nodes, err)
+		t.Errorf(`Catalog.Nodes = %+v, %v; want 2 nodes, with node "a" first`, nodes, err)
 	}
 	listed, _, err := c.Catalog().ServiceMultipleTags("web", []string{"v1", "canary"}, nil)
 	if err != nil || len(listed) != 1 || listed[0].Node != "a" || listed[0].ServicePort != 80 || listed[0].ServiceMeta["k"] != "v" || listed[0].ServiceWeights.Passing != 1 {
-		t.Errorf("Catalog.ServiceMultipleTags = %+v, %v; want only a's instance", listed, err)
+		t.Errorf(`Catalog.ServiceMultipleTags = %+v, %v; want only the instance on node "a"`, listed, err)
 	}
 	entries, _, err := c.Health().ServiceMultipleTags("web", []string{"v1"}, false, nil)
 	if err != nil || len(entries) != 2 || entries[0].Checks.AggregatedStatus() != "passing" || entries[1].Checks.AggregatedStatus() != "critical" {
@@ -224,7 +224,7 @@ func TestConsulClientReadsCatalogAndHealth(t *testing.T) {
 	}
 	entries, _, err = c.Health().Service("web", "", false, &consulapi.QueryOptions{Filter: `Service.Port == 80 and "v1" in Service.Tags`})
 	if err != nil || len(entries) != 1 || entries[0].Node.Node != "a" {
-		t.Errorf("Health.Service with a filter = %+v, %v; want only a", entries, err)
+		t.Errorf(`Health.Service with a filter = %+v, %v; want only the instance on node "a"`, entries, err)
 	}
 	if _, _, err = c.Health().Service("web", "", false, &consulapi.QueryOptions{Filter: `Service.Colour == red`}); err == nil {
 		t.Error("Health.Service with an unknown filter field succeeded, want an error")
@@ -245,7 +245,7 @@ func TestConsulClientReadsLocalAgent(t *testing.T) {
 	}
 	members, err := c.Agent().Members(false)
 	if err != nil || len(members) != 1 || members[0].Name != "a" || members[0].Status != 1 {
-		t.Errorf("Agent.Members = %+v, %v; want only a, alive", members, err)
+		t.Errorf(`Agent.Members = %+v, %v; want only member "a", in state alive`, members, err)
 	}
 	list, _, err := c.Catalog().NodeServiceList("a", nil)
 	if err != nil || list.Node.Node != "a" || len(list.Services) != 1 || list.Services[0].ID != "web-1" {

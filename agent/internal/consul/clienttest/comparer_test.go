@@ -76,7 +76,7 @@ func newComparer(t *testing.T) *comparer {
 	j := &comparer{t: t, peer: endpoint{a.ConsulAddr(), a.DNSAddr()}, listed: listedDifferences(t), asked: map[string]int{}}
 	var self struct{ Config struct{ NodeID string } }
 	if _, body := j.peer.do(t, "GET", "agent/self", nil, ""); json.Unmarshal([]byte(body), &self) != nil {
-		t.Fatalf("agent/self: %s, want valid JSON", body)
+		t.Fatalf("GET agent/self = %s, want valid JSON", body)
 	}
 
 	httpPort := testenv.FreePort()
@@ -159,7 +159,7 @@ func (j *comparer) ask(kind, question string, compare func(differences)) {
 		if _, listed := j.listed[name]; listed {
 			j.listed[name] = true
 		} else {
-			j.t.Errorf("%s: the manual does not list %q: %s", question, name, example)
+			j.t.Errorf("%s: the response differs from Consul's in %q, which the manual's table of differences does not list; example: %s", question, name, example)
 		}
 	}
 }

@@ -166,7 +166,7 @@ func TestSpringCloudConsulRequestsAreAccepted(t *testing.T) {
 			req.Header.Set("X-Consul-Token", token)
 		}
 		if status, body := send(req); !strings.Contains(fmt.Sprint(status, " ", body), tt.want) {
-			t.Errorf("%s %s: got %d %s, want %s", tt.method, tt.path, status, body, tt.want)
+			t.Errorf("%s %s: response = %d %s, want it to contain %s", tt.method, tt.path, status, body, tt.want)
 		}
 	}
 }

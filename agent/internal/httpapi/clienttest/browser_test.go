@@ -50,7 +50,7 @@ func browser(t *testing.T) context.Context {
 	ctx, cancel = chromedp.NewContext(ctx)
 	t.Cleanup(cancel)
 	if err := chromedp.Do(ctx); err != nil {
-		t.Fatalf("start %s: %v", path, err)
+		t.Fatalf("starting the browser %s failed: %v", path, err)
 	}
 	return ctx
 }
@@ -149,7 +149,7 @@ func run(t *testing.T, ctx context.Context, actions ...chromedp.Action[chromedp.
 	t.Helper()
 	for _, a := range actions {
 		if err := do(ctx, a); err != nil {
-			t.Fatalf("browser: %v", err)
+			t.Fatalf("a browser action failed: %v", err)
 		}
 	}
 }
@@ -170,7 +170,7 @@ func eval[T any](t *testing.T, ctx context.Context, script string) T {
 	defer cancel()
 	v, err := chromedp.Run(ctx, chromedp.Evaluate[T](script))
 	if err != nil {
-		t.Fatalf("browser: %v; script: %s", err, script)
+		t.Fatalf("evaluating a script in the browser failed: %v; script: %s", err, script)
 	}
 	return v
 }
@@ -200,7 +200,7 @@ func serveReal(t *testing.T, a *fakeAgent) (*httpserver.Server, string) {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 		defer cancel()
 		if err := s.Close(ctx); err != nil {
-			t.Errorf("close: %v", err)
+			t.Errorf("closing the server failed: %v", err)
 		}
 	})
 	return s, "http://" + l.Addr().String() + "/"
@@ -230,7 +230,7 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 		run(t, ctx, withoutScripts(), chromedp.Navigate(url))
 		rows := eval[[]string](t, ctx, `[...document.querySelectorAll("#members-table tbody tr")].map((r) => r.innerText)`)
 		if len(rows) != 3 || !strings.Contains(rows[1], "b") || !strings.Contains(rows[1], "alive") || !strings.Contains(rows[1], "zone=zb") {
-			t.Errorf("member rows = %q, want 3, with b alive in zone zb", rows)
+			t.Errorf(`member rows = %q, want 3 rows, with member "b" alive in zone "zb"`, rows)
 		}
 		services := eval[string](t, ctx, `document.querySelector("#services table").innerText.replace(/\s+/g, " ")`)
 		if !strings.Contains(services, "web 1 of 2 in rotation c critical b to see why, open the status page on c or run this there: peer services --local web db 1 of 1 in rotation b (db-1)") {
@@ -264,7 +264,7 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 			t.Errorf("the first member row is %q, want the failed member b", first)
 		}
 		if focused := eval[string](t, ctx, `document.activeElement.title`); focused != "b" {
-			t.Errorf("the focus went to %q, want it to stay on b", focused)
+			t.Errorf(`the keyboard focus moved to %q, want it to stay on member "b"`, focused)
 		}
 		a.change(func(a *fakeAgent) { a.members.Members = a.members.Members[:1] })
 		a.emit("forgotten", "b and c are forgotten")
@@ -546,7 +546,7 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 		stop, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if err := s.Close(stop); err != nil {
-			t.Errorf("close: %v", err)
+			t.Errorf("closing the server failed: %v", err)
 		}
 		waitFor(t, ctx, "no answer", `document.title === "? no answer · a"`)
 	})
@@ -559,17 +559,17 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 		stop, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		if err := s.Close(stop); err != nil {
-			t.Errorf("close: %v", err)
+			t.Errorf("closing the server failed: %v", err)
 		}
 		waitFor(t, ctx, "stale", `!document.querySelector("#stale").hidden && /This page is \d+ s old/.test(document.querySelector("#stale").textContent)`)
 		if title := eval[string](t, ctx, "document.title"); title != "? no answer · a" {
-			t.Errorf("the stale page's title is %q, want it to say no answer", title)
+			t.Errorf(`the stale page's title is %q, want it to contain "no answer"`, title)
 		}
 		if live := eval[bool](t, ctx, `document.querySelector("#pulse").hasAttribute("data-live")`); live {
 			t.Error("the page is still marked live after the server closed")
 		}
 		if !eval[bool](t, ctx, `getComputedStyle(document.querySelector(".verdict .mark")).color === getComputedStyle(document.querySelector("#members-table .mark")).color`) {
-			t.Error("the verdict keeps its colour on a stale page")
+			t.Error("on a stale page the health summary's icon keeps its colour, want the same colour as the member table's icons")
 		}
 	})
 }

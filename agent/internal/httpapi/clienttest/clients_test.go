@@ -32,7 +32,7 @@ func run(t *testing.T, stdin []byte, args ...string) []byte {
 	cmd.Stdin, cmd.Stderr = bytes.NewReader(stdin), &stderr
 	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%q: %v\n%s%s", args, err, out, &stderr)
+		t.Fatalf("running %q failed: %v\n%s%s", args, err, out, &stderr)
 	}
 	return out
 }

@@ -43,7 +43,7 @@ func TestStatusPageShowsKeyFactsWithoutScrolling(t *testing.T) {
 			ctx, c := openTab(t, b)
 			run(t, ctx, chromedp.EmulateViewport(screenWidth, screenHeight), chromedp.Navigate(url))
 			if n := eval[int](t, ctx, `document.querySelectorAll("li.work").length`); n != 40 {
-				t.Fatalf("%d timelines, want 40", n)
+				t.Fatalf("the page shows %d timelines, want 40", n)
 			}
 			seen := eval[[]string](t, ctx, `[...document.querySelectorAll("h1, tbody tr")].filter((e) => {
 				const box = e.getBoundingClientRect();
