@@ -174,7 +174,7 @@ func queryAddresses(t *testing.T, a *agent.Agent, service string, qtype uint16) 
 
 // Addresses rotate even when a resolver queries both A and AAAA. DNS queries do not advance the
 // rotation of `peer next`.
-func TestDNSRotatesAddressesWithoutAffectingNextRoundRobin(t *testing.T) {
+func TestDNSRotatesAddressesIndependentlyOfAPIRoundRobin(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.DNS.Addr = "127.0.0.1:0"

@@ -102,7 +102,7 @@ func TestStoppedShardGroupIsReportedUntilHistoryIsForgotten(t *testing.T) {
 
 // A job's recent runs are hourly, but its older runs include a longer gap. It must not be reported
 // as overdue.
-func TestOverdueCheckConsidersOlderRuns(t *testing.T) {
+func TestJobIsNotOverdueIfOlderRunsHadALongerGap(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		r := w.StartRedis()
 		n := w.Start(testcluster.Spec{Name: "p0", Redis: true})

@@ -34,7 +34,7 @@ func requireVerdictStaysOK(w *testcluster.World, n *testcluster.Node, d time.Dur
 	}
 }
 
-func TestVerdictReportsShardsThatStayUnowned(t *testing.T) {
+func TestHealthSummaryReportsShardsThatStayUnowned(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 10*time.Second)
@@ -71,7 +71,7 @@ func TestVerdictReportsShardsThatStayUnowned(t *testing.T) {
 	})
 }
 
-func TestVerdictReportsAnOwnerWhoseCheckFails(t *testing.T) {
+func TestHealthSummaryReportsALeaderWhoseHealthCheckFails(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		n := w.StartMany(1)[0]
 		service := &api.ElectedService{Name: "db", Port: 9000, Check: "tcp://127.0.0.1:9000"}

@@ -65,7 +65,7 @@ func describeLeaders(w *testcluster.World, nodes ...*testcluster.Node) func() st
 	}
 }
 
-func TestCandidatesSeeOneAnother(t *testing.T) {
+func TestElectionCandidatesOnDifferentHostsSeeOneAnother(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 10*time.Second)

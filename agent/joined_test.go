@@ -18,7 +18,7 @@ import (
 
 // Until the agent has joined, every interface returns an error rather than only the local services.
 // The first successful response is complete.
-func TestAllInterfacesFailReadsBeforeJoin(t *testing.T) {
+func TestReadsFailOnEveryAPIUntilAgentJoinsCluster(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0") // a seed that never responds

@@ -23,7 +23,7 @@ import (
 
 // When a client's host loses power, its lock is released promptly, but not before its lease ends.
 // TCP alone would take 15 minutes, or give up too early with keep-alives.
-func TestHoldIsReleasedAfterClientPowerLoss(t *testing.T) {
+func TestLockIsReleasedAfterClientPowerLoss(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for name, keepAlive := range map[string]net.KeepAliveConfig{

@@ -11,7 +11,7 @@ import (
 
 // If a lock request has no PID, the agent uses the PID that the kernel reports for the Unix socket.
 // Over TCP, no PID is shown.
-func TestHolderPIDDefaultsToSocketPeer(t *testing.T) {
+func TestLockHolderPIDDefaultsToPIDOfUnixSocketClient(t *testing.T) {
 	t.Parallel()
 	redis := testredis.StartEmbedded(t)
 	var socket string

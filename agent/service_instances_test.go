@@ -248,7 +248,7 @@ func TestRegisterRejectsUnreachableAddresses(t *testing.T) {
 }
 
 // A local service is found on its own host, and is not announced to other hosts.
-func TestLocalServiceIsNotAnnounced(t *testing.T) {
+func TestLocalServiceIsNotAnnouncedToOtherHosts(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
 	b := start(t, func(c *agent.Config) {

@@ -18,7 +18,7 @@ import (
 )
 
 // A client reads its own writes, although announcements are batched.
-func TestReadsSeeRegistrations(t *testing.T) {
+func TestRegistrationIsVisibleToReadsImmediately(t *testing.T) {
 	t.Parallel()
 	a := start(t, nil)
 	c := operatorClient(t, a)

@@ -291,7 +291,7 @@ func TestUnusableStateFileIsSetAside(t *testing.T) {
 
 // An instance with a warning is a last resort, a reported failure starts a cool-down, and weights
 // are respected.
-func TestNextRespectsHealthFailuresAndWeights(t *testing.T) {
+func TestSelectionRespectsHealthReportedFailuresAndWeights(t *testing.T) {
 	t.Parallel()
 	a := start(t, func(c *agent.Config) {
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80, Check: agent.CheckConfig{TTL: 3600e9}}}

@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/agent"
 )
 
-func TestReadConfigForIgnoresUnrelatedErrors(t *testing.T) {
+func TestPartialConfigReadIgnoresErrorsInOtherSettings(t *testing.T) {
 	t.Parallel()
 	for text, counts := range map[string]bool{
 		"services: [{name: web, prot: 80}]":              false,

@@ -37,7 +37,7 @@ func readConfigFile(path string) (agent.Config, error) {
 	return agent.ReadConfig(agent.Sources{File: path})
 }
 
-func TestReadConfigFile(t *testing.T) {
+func TestConfigFileIsParsedIntoConfigFields(t *testing.T) {
 	got, err := readConfigFile(writeConfigFiles(t, map[string]string{"peer.yaml": `
 # a comment
 name: a
@@ -72,7 +72,7 @@ ready:
 	}
 }
 
-func TestConfigDirMerges(t *testing.T) {
+func TestConfigDirFilesAreMergedInNameOrder(t *testing.T) {
 	got, err := readConfigFile(writeConfigFiles(t, map[string]string{
 		"peer.yaml":          "name: a\njoin: [b]\ntags: {x: '1', y: '1'}\n",
 		"conf.d/20-two.yaml": "name: third\ntags: {y: '3'}\njoin: [d]\n",

@@ -48,7 +48,7 @@ func TestAgentTouchesItsAliveFile(t *testing.T) {
 
 // Startup fails on the gossip port after the socket has been opened. Clients must not conclude that
 // an agent ran.
-func TestRanRecentlyIsFalseAfterFailedAgentStart(t *testing.T) {
+func TestFailedAgentStartIsNotCountedAsRecentRun(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(testenv.ShortDir(t), "peer", "peer.sock")
 	if err := os.Mkdir(filepath.Dir(socket), 0o755); err != nil {

@@ -43,7 +43,7 @@ func remembered(names ...string) (out []cluster.Remembered) {
 	return out
 }
 
-func TestStatusVerdictSummarizesClusterHealth(t *testing.T) {
+func TestStatusSummarizesClusterHealth(t *testing.T) {
 	a := asSelf(memberInState("a", cluster.Alive, ""))
 	b := memberInState("b", cluster.Alive, "")
 	for _, tt := range []struct {
@@ -85,7 +85,7 @@ func TestStatusVerdictSummarizesClusterHealth(t *testing.T) {
 	}
 }
 
-func TestVerdictCountsServices(t *testing.T) {
+func TestHealthSummaryCountsDownAndDrainedServices(t *testing.T) {
 	s := api.Status{
 		Cluster:  api.StatusCluster{Size: 2, Alive: 2},
 		Services: api.StatusServices{Down: []string{"old", "shop"}, Drained: []string{"db", "web"}},
@@ -97,7 +97,7 @@ func TestVerdictCountsServices(t *testing.T) {
 }
 
 // Events and selection explanations use the same wording for why a member is out of rotation.
-func TestEventsAndExplanationsShareWording(t *testing.T) {
+func TestEventsAndSelectionGiveSameReasonForIneligibleMember(t *testing.T) {
 	for _, tt := range []struct {
 		m          cluster.Member
 		event, why string
@@ -131,7 +131,7 @@ type mismatchError struct{ error }
 
 func (mismatchError) IsMisfit() {}
 
-func TestCheckJoinedExplainsWhetherAgentHasJoined(t *testing.T) {
+func TestJoinHealthCheckExplainsWhetherAgentHasJoined(t *testing.T) {
 	itself := briefError{"it leads back to this peer itself", errors.New("the whole text")}
 	refused := briefError{"connection refused", errors.New("join 10.0.0.2:7946: connection refused: no agent listens there")}
 	unknown := fmt.Errorf(`resolve seed "host-c": %w`, &net.DNSError{Err: "no such host", Name: "host-c", Server: "10.0.0.53:53"})

@@ -11,7 +11,7 @@ import (
 
 // With AtLeast, a lock stays held for the minimum time however it is released. The next waiter then
 // gets it.
-func TestAtLeastKeepsTheLockAfterRelease(t *testing.T) {
+func TestMinimumHoldTimeKeepsTheLockAfterRelease(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		const keep = 3 * time.Second
 		for name, release := range map[string]func(l *lockclient.Lock, holder *lockclient.Client) error{
@@ -55,7 +55,7 @@ func TestAtLeastKeepsTheLockAfterRelease(t *testing.T) {
 
 // When the AtLeast period ends, the first live waiter gets the lock immediately rather than at its
 // next heartbeat.
-func TestWaiterAcquiresAsSoonAsAtLeastEnds(t *testing.T) {
+func TestWaiterAcquiresAsSoonAsMinimumHoldTimeEnds(t *testing.T) {
 	for _, gone := range []bool{false, true} {
 		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 			const keep = 3 * time.Second
@@ -81,7 +81,7 @@ func TestWaiterAcquiresAsSoonAsAtLeastEnds(t *testing.T) {
 }
 
 // If the AtLeast period has already passed, Release frees the lock immediately.
-func TestReleaseAfterAtLeastFreesTheLock(t *testing.T) {
+func TestReleaseAfterMinimumHoldTimeFreesTheLock(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")
@@ -104,7 +104,7 @@ func TestReleaseAfterAtLeastFreesTheLock(t *testing.T) {
 
 // AtLeast stores the period in Redis before it returns, so the period applies even if the holder
 // crashes.
-func TestAtLeastIsStoredBeforeItReturns(t *testing.T) {
+func TestMinimumHoldTimeIsStoredInRedisSynchronously(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		b := w.Client("b")

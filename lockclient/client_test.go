@@ -35,7 +35,7 @@ type embedded struct {
 
 func (e embedded) Addr() string { return e.addr }
 
-func TestAcquireRelease(t *testing.T) {
+func TestAcquiredLockExcludesOtherClientsUntilReleased(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		ctx := t.Context()

@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-func TestDeprecatedByHandDisablesRenewal(t *testing.T) {
+func TestDeprecatedByHandMethodDisablesAutomaticRenewal(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		c := w.Client("a")
 		automatic := locktest.Hold(t, c, "automatic")

@@ -95,7 +95,7 @@ func TestErrorReplyDeterminesHowACallIsRetried(t *testing.T) {
 }
 
 // The client follows MOVED and ASK redirections to another Cluster node.
-func TestClientFollowsMovedAndAsk(t *testing.T) {
+func TestClientFollowsRedisClusterRedirects(t *testing.T) {
 	for reply, want := range map[string]string{"MOVED": "[EVALSHA]", "ASK": "[ASKING EVALSHA]"} {
 		t.Run(reply, func(t *testing.T) {
 			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {

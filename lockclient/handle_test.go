@@ -56,7 +56,7 @@ func inRealTimeEnvs(t *testing.T, f func(t *testing.T, w locktest.Env)) {
 
 // In every lock mode, Handle.Release waits for the holder to die and then passes the lock to the
 // next waiter.
-func TestHandleReleasesOnlyAfterTheHolderDies(t *testing.T) {
+func TestLockHandleReleasesLockOnlyAfterTheHolderDies(t *testing.T) {
 	inRealTimeEnvs(t, func(t *testing.T, w locktest.Env) {
 		for shape, opts := range map[string][]lockclient.Option{
 			"alone": nil, "shared": {lockclient.Shared()}, "slots": {lockclient.Slots(1)},

@@ -90,7 +90,7 @@ func TestListAmongManyKeysReportsProgress(t *testing.T) {
 }
 
 // Page returns all locks in order with no gaps, and accepts a cursor that is not a lock's name.
-func TestPageReturnsAllLocksInOrder(t *testing.T) {
+func TestPaginationReturnsAllLocksInOrder(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		fillWithLocks(t, w.Admin(), 25)

@@ -8,7 +8,7 @@ import (
 )
 
 // Times are in milliseconds since the request was sent.
-func TestDeadlines(t *testing.T) {
+func TestDeadlinesAreDerivedFromTTLGracePeriodAndTimeOfLoss(t *testing.T) {
 	const feared = -1 // no loss has been detected
 	for _, c := range []struct {
 		name                   string

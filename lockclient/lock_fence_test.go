@@ -53,7 +53,7 @@ func TestFenceKeyExpiresLaterThanTheLock(t *testing.T) {
 	}
 }
 
-func TestFenceKeyExpiresLaterThanTheAtLeastPeriod(t *testing.T) {
+func TestFenceKeyExpiresLaterThanTheMinimumHoldTime(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		l := locktest.Hold(t, w.WithSafeTTL().Client("a"), "demo")
 		if err := l.AtLeast(lockclient.MaxAtLeast); err != nil {
@@ -67,7 +67,7 @@ func TestFenceKeyExpiresLaterThanTheAtLeastPeriod(t *testing.T) {
 }
 
 // If a fence is ahead of the clock, its key does not expire before the clock catches up.
-func TestFenceAheadOfTheClockDoesNotExpireEarly(t *testing.T) {
+func TestFencingTokenAheadOfTheClockDoesNotExpireEarly(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		const ahead = 100 * time.Hour
 		locktest.Must[string](t)(w.Admin().Set(t.Context(), locktest.DemoFence, time.Now().Add(ahead).UnixMicro(), 0).Result())

@@ -140,7 +140,7 @@ func settle(w locktest.Env, d time.Duration, ok func() bool) {
 }
 
 // Each shared hold is renewed and expires independently.
-func TestSharedHoldsRenewAndExpireIndependently(t *testing.T) {
+func TestSharedLockHoldersRenewAndExpireIndependently(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithSafeTTL()
 		a := w.Client("a")
@@ -176,7 +176,7 @@ func TestSharedHoldsRenewAndExpireIndependently(t *testing.T) {
 	})
 }
 
-func TestDo(t *testing.T) {
+func TestDoReleasesLockAndPropagatesErrorPanicOrLockLoss(t *testing.T) {
 	inEveryEnv(t, func(t *testing.T, w locktest.Env) {
 		w = w.WithLongTTL()
 		c := w.Client("a")

@@ -136,7 +136,7 @@ func TestResentReleaseDoesNotReportALoss(t *testing.T) {
 
 // With AtLeast, the key outlives the release. A resent release therefore reports a loss only if the
 // key disappeared before that period ended.
-func TestResentReleaseWithAtLeastDetectsDeletion(t *testing.T) {
+func TestResentReleaseDetectsKeyDeletedDuringMinimumHoldTime(t *testing.T) {
 	for _, tt := range []struct {
 		ttl, waited, keep, resent time.Duration
 		deleted                   bool

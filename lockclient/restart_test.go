@@ -41,7 +41,7 @@ func TestAcquireSucceedsRightAfterRedisRestarts(t *testing.T) {
 }
 
 // During the quiet period, only Acquire waits. All the refusals together log a single warning.
-func TestOnlyAcquireWaitsForQuietAfterStartToEnd(t *testing.T) {
+func TestOnlyAcquireWaitsWhileLocksArePausedAfterRedisStarts(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		const quiet = 3 * time.Second
 		var over atomic.Bool

@@ -55,7 +55,7 @@ func TestResumeNeedsTheSecretAndKeepsTheFenceAndTTL(t *testing.T) {
 }
 
 // A lock with AtLeast can be resumed before its release but not after, even though its key remains.
-func TestAtLeastLockResumesOnlyBeforeRelease(t *testing.T) {
+func TestLockWithMinimumHoldTimeCannotBeResumedAfterRelease(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		ctx := t.Context()
 		l, err := w.Client("first").Acquire(ctx, "k", lockclient.Resumable("secret"))

@@ -163,7 +163,7 @@ func TestClientRereadsAChangedTokenFile(t *testing.T) {
 	}
 }
 
-func TestTokenFileParsing(t *testing.T) {
+func TestTokenFileIsDecodedAndTrimmedOrRejected(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	for _, tt := range []struct{ content, want string }{
 		{"tok\n", ""},
@@ -208,7 +208,7 @@ func TestRawReturnsTheBodyUnchanged(t *testing.T) {
 	}
 }
 
-func TestClientDecodesProblemsAndDetectsNonAgents(t *testing.T) {
+func TestClientDecodesAPIErrorsAndDetectsServersThatAreNotAgents(t *testing.T) {
 	answer := func(status int, contentType, body string) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", contentType)
@@ -391,7 +391,7 @@ func TestClientRetriesWhenListenBacklogIsFull(t *testing.T) {
 }
 
 // Once Hold has given up the lock, a slow caller must not receive a stale "held" event.
-func TestHoldYieldsNoStaleEventAfterGivingUp(t *testing.T) {
+func TestLockStreamYieldsNoStaleEventAfterClientGivesUpTheLock(t *testing.T) {
 	slow.Test(t)
 	var released atomic.Bool
 	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {

@@ -27,7 +27,7 @@ func streamOf(text string) http.HandlerFunc {
 	}
 }
 
-func TestEventsDecode(t *testing.T) {
+func TestEventStreamDecodesCompleteEventsAndRejectsMalformedOnes(t *testing.T) {
 	tests := []struct{ stream, want string }{
 		{"", ""},
 		{": hi\n\nretry: 5\n\n", ""},
@@ -148,7 +148,7 @@ func TestFollowReconnectsAndDeliversEachEventOnce(t *testing.T) {
 	})
 }
 
-func TestFollowStopsOnProblemOrCancellation(t *testing.T) {
+func TestFollowStopsOnAPIErrorOrCancellation(t *testing.T) {
 	c := clientOfHandler(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/problem+json")
 		w.WriteHeader(401)

@@ -84,7 +84,7 @@ func TestFollowServiceMergesIncrementalChanges(t *testing.T) {
 
 // FollowService reports ErrUnsettled while the agent is still joining, and yields instances once it
 // has joined.
-func TestFollowServiceIsUnsettledUntilAgentJoins(t *testing.T) {
+func TestFollowServiceYieldsAnErrorUntilAgentJoinsCluster(t *testing.T) {
 	var reads atomic.Int32
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var doc any = api.Status{Schema: api.SchemaStatus, Node: api.StatusNode{Instance: "1"}}

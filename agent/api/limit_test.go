@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestDoStopsRenewingLockAfterAtMostElapses(t *testing.T) {
+func TestDoStopsRenewingLockAfterItsTimeLimit(t *testing.T) {
 	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
 		s.onGrant = func() { time.Sleep(time.Hour) } // the wait does not count
 		err := c.Do(t.Context(), "demo", api.LockOptions{AtMost: time.Minute}, func(ctx context.Context, _ uint64) error {
@@ -38,7 +38,7 @@ func TestDoStopsRenewingLockAfterAtMostElapses(t *testing.T) {
 	})
 }
 
-func TestExtendInNestedDoResetsOnlyTheInnermostAtMostLimit(t *testing.T) {
+func TestExtendingANestedLockResetsOnlyTheInnermostTimeLimit(t *testing.T) {
 	for innerLimit, wantOuterLost := range map[time.Duration]bool{0: false, time.Minute: true} {
 		withLeaseServer(t, func(t *testing.T, _ *leaseServer, c *api.Client) {
 			err := c.Do(t.Context(), "demo", api.LockOptions{AtMost: time.Minute}, func(ctx context.Context, _ uint64) error {

@@ -252,7 +252,7 @@ func TestTokenIsNotSentAfterPortChangesOwner(t *testing.T) {
 
 // Inside a container, the client sends its token to a sidecar, but not to a different user in the
 // same container.
-func TestTokenInAContainer(t *testing.T) {
+func TestTokenInAContainerIsSentToSidecarButNotToOtherUsers(t *testing.T) {
 	if os.Getpid() != 1 {
 		needOtherUsers(t)
 		container := []string{"--pid", "--fork", "--mount-proc"}

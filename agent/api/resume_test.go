@@ -14,7 +14,7 @@ import (
 
 // A v0.3.0 agent rejects the resumable field. The client retries without it and gets an ordinary
 // lock.
-func TestResumableFallsBackToPlainLockOnOldAgent(t *testing.T) {
+func TestResumableLockFallsBackToPlainLockOnOldAgent(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		if strings.Contains(string(body), "resumable") {

@@ -13,7 +13,7 @@ import (
 )
 
 // The error suggests NextWait only when Next was called before the first view arrived.
-func TestErrorSuggestsNextWaitOnlyBeforeFirstView(t *testing.T) {
+func TestNoPeersErrorSuggestsWaitingOnlyBeforeFirstPeerListArrives(t *testing.T) {
 	waited := fmt.Errorf("%w: %w", selector.ErrNoPeers, context.DeadlineExceeded)
 	for name, c := range map[string]struct {
 		err  balance.NoPeersError

@@ -17,7 +17,7 @@ import (
 
 // When 1.5% of requests are randomly delayed by 200 ms, hedging removes that delay from p99 at a
 // cost of about 2% more requests. Overloaded servers get no hedged requests.
-func TestHedge(t *testing.T) {
+func TestHedgeOptionCutsTailLatencyWithFewExtraRequests(t *testing.T) {
 	slow.LargeSimulation(t)
 	held := sim.Fault{Name: "some are held up", Sick: 10, Late: 200 * time.Millisecond, Seldom: 0.015}
 	for _, c := range []struct {
@@ -51,7 +51,7 @@ func warm(f *testService) {
 	f.takeHits()
 }
 
-func TestHedgedRequests(t *testing.T) {
+func TestHedgedRequestsBypassAHungPeerAndRecordItsFailure(t *testing.T) {
 	// Peer a hangs while stuck is true. Peers b and c always respond.
 	start := func(t *testing.T) (f *testService, stuck *atomic.Bool) {
 		stuck = new(atomic.Bool)

@@ -11,7 +11,7 @@ import (
 
 // A Watch selects the leader with the highest fence, and does not fall back to an older one when
 // that leader resigns.
-func TestWatchSelectsLeaderWithHighestFence(t *testing.T) {
+func TestWatchSelectsLeaderWithHighestFencingToken(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		nodes := w.StartMany(3)
 		w.Whole(nodes, 10*time.Second)

@@ -160,7 +160,7 @@ func TestTimeoutErrorsImplementTimeout(t *testing.T) {
 }
 
 // TryTimeout limits the wait for a hung peer, but does not cut off a slow response body.
-func TestTryTimeoutLimitsHungPeerButNotSlowBody(t *testing.T) {
+func TestPerAttemptTimeoutAppliesToHungPeerButNotToSlowBody(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		slowBody := func(w http.ResponseWriter, r *http.Request) {
 			io.WriteString(w, "200 ")

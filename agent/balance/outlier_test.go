@@ -113,7 +113,7 @@ func unavailableFor(share float64) http.HandlerFunc {
 
 // An instance fails requests while its agent stays healthy. Every host ejects it within five
 // seconds, and restores it after it recovers.
-func TestGrayFailure(t *testing.T) {
+func TestGrayFailureEjectsInstanceOnAllHostsUntilItRecovers(t *testing.T) {
 	slow.Test(t)
 	random := testenv.NewRand(0)
 	for name, fault := range map[string]http.HandlerFunc{

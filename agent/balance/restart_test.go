@@ -76,7 +76,7 @@ func TestHungAgentIsTreatedAsUnreachable(t *testing.T) {
 
 // The Watch accepts a restarted agent's list once it includes all previous peers, or after the
 // settle time.
-func TestWatchWaitsForRestartedAgentToSettle(t *testing.T) {
+func TestWatchKeepsOldPeersWhileRestartedAgentRebuildsItsList(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a", "b", "c")
 		least := 3

@@ -103,7 +103,7 @@ func TestWatchFollowsChangesWithBlockingReads(t *testing.T) {
 }
 
 // Picks fail while no instance is eligible, and NextWait returns as soon as one is.
-func TestPicksFailUntilAnInstanceIsEligible(t *testing.T) {
+func TestPeerSelectionFailsUntilAnInstanceIsEligible(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent(t, "a")
 		w := a.watch(nil)

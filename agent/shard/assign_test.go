@@ -47,7 +47,7 @@ func (f *simulatedGroup) fewestMoves() int {
 	return moves
 }
 
-func TestAssign(t *testing.T) {
+func TestAssignSpreadsShardsEvenlyWithFewestMoves(t *testing.T) {
 	sizes := []struct{ shards, hosts int }{{1, 3}, {12, 3}, {64, 5}, {7, 12}, {64, 30}}
 	for seed := range 20 {
 		size := sizes[seed%len(sizes)]
@@ -118,7 +118,7 @@ func checkAssign(t *testing.T, seed uint64, shards, hosts int) {
 	}
 }
 
-func TestAssignResolvesConflictsByHigherFence(t *testing.T) {
+func TestAssignResolvesConflictsByHigherFencingToken(t *testing.T) {
 	got := shard.Assign(2, []api.Candidate{
 		{ID: "a", Draining: true, Owned: []api.Owned{{Shard: 0, Fence: 7}, {Shard: 1, Fence: 9}, {Shard: 2, Fence: 9}}},
 		{ID: "b", Draining: true, Owned: []api.Owned{{Shard: 0, Fence: 8}, {Shard: -1, Fence: 9}}},

@@ -153,7 +153,7 @@ func reread(t *testing.T, c *catalog.Catalog, name string, before api.ServiceGro
 
 // Service health does not affect the rotation of members, and an ineligible instance is dropped by
 // the very next query.
-func TestNextDropsIneligibleInstancesImmediately(t *testing.T) {
+func TestSelectionDropsIneligibleInstancesImmediately(t *testing.T) {
 	w := newFakeCluster()
 	web := []cluster.Service{{Name: "web"}}
 	for i, name := range []string{"a", "b", "c"} {

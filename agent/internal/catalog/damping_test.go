@@ -28,7 +28,7 @@ func newDampedCluster() *fakeCluster {
 	return w
 }
 
-func TestFlapDampedHostIsSelectedOnlyAsLastResort(t *testing.T) {
+func TestFlappingHostIsSelectedOnlyAsLastResort(t *testing.T) {
 	c := newDampedCluster().catalog()
 	for _, tt := range []struct {
 		q    api.NextQuery
@@ -61,7 +61,7 @@ func TestFlapDampedHostIsSelectedOnlyAsLastResort(t *testing.T) {
 
 // When the last live instance fails, the incremental update also marks the damped instance as
 // eligible.
-func TestFlapDampedInstanceBecomesEligibleWhenLastHealthyInstanceFails(t *testing.T) {
+func TestInstanceOnFlappingHostBecomesEligibleWhenLastHealthyOneFails(t *testing.T) {
 	w := newDampedCluster()
 	c := w.catalog()
 	before := reread(t, c, "web", api.ServiceGroup{})
@@ -74,7 +74,7 @@ func TestFlapDampedInstanceBecomesEligibleWhenLastHealthyInstanceFails(t *testin
 }
 
 // The agent's own host is suspect. A key is still routed to the shard that this host owns.
-func TestSuspectHostFindsItsOwnShard(t *testing.T) {
+func TestHostSuspectedOfFailureStillRoutesKeysToItsOwnShard(t *testing.T) {
 	const key = "k"
 	own := api.ShardOf(key, 2)
 	owner := func(m cluster.Member, shard int) cluster.Member {

@@ -122,7 +122,7 @@ func TestInstanceOfStoppedAgentIsLastResortDuringGracePeriod(t *testing.T) {
 }
 
 // A damped host is known to be up, so it is preferred to one whose agent has stopped.
-func TestFlapDampedHostIsPreferredToRestartingHost(t *testing.T) {
+func TestFlappingHostIsPreferredToRestartingHost(t *testing.T) {
 	w := newDampedCluster()
 	c := w.catalog()
 	c.Observe(w.view)

@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/internal/hint"
 )
 
-func TestAllowedHostsAreChecked(t *testing.T) {
+func TestInvalidAllowedHostsAreRejected(t *testing.T) {
 	for _, bad := range []string{"", ".", "*", "http://x", "a,b", "x:80", "[::1]:80", "x y"} {
 		err := agent.Config{Name: "a", HTTP: agent.HTTPConfig{AllowedHosts: []string{bad}}}.Validate()
 		if err == nil || !strings.Contains(err.Error(), "Config.HTTP.AllowedHosts") {

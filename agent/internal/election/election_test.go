@@ -69,7 +69,7 @@ func TestResolverAssignsEachShardToOneClaimingMember(t *testing.T) {
 	}
 }
 
-func TestShardSetsAndKeyOwnersFollowClaims(t *testing.T) {
+func TestShardAndKeyOwnersAreDerivedFromMembersOwnershipClaims(t *testing.T) {
 	v := &cluster.View{Members: []cluster.Member{
 		memberWithClaims(t, "a", cluster.Alive, 1, 0, 0), memberWithClaims(t, "b", cluster.Failed, 0, 2, 0), memberWithClaims(t, "c", cluster.Left, 0, 0, 3),
 		memberWithClaims(t, "d", cluster.Alive, 0, 0), memberWithClaims(t, "e", cluster.Alive, 0, 0),
@@ -91,7 +91,7 @@ func TestShardSetsAndKeyOwnersFollowClaims(t *testing.T) {
 
 // During a handover, two candidates on one host both claim shard 3. The host announces one
 // instance, with the port and health check of the candidate that has the higher fence.
-func TestHandoverOnOneHostAnnouncesHigherFence(t *testing.T) {
+func TestHandoverOnOneHostAnnouncesHigherFencingToken(t *testing.T) {
 	var entries []*election.Entry
 	for i, port := range []int{8000, 9000} {
 		service := &api.ElectedService{Name: "web", Port: port, Check: fmt.Sprintf("http://[::1]:%d/up?x=1", port+100)}

@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/internal/stall"
 )
 
-func TestLacksRedisIsTrueOnlyForLiveCandidateWithoutRedis(t *testing.T) {
+func TestMissingRedisIsReportedOnlyForLiveCandidates(t *testing.T) {
 	for name, tt := range map[string]struct {
 		host api.ShardHost
 		want bool

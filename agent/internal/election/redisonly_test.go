@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestFindRedisOnlySkipsElectionsWithoutCandidates(t *testing.T) {
+func TestElectionsFoundOnlyInRedisAreSkippedIfTheyHaveNoCandidates(t *testing.T) {
 	roster := func(text string) api.Lock {
 		return api.Lock{Name: api.RosterLock("x"), Slots: 1_000_000, Holder: &api.LockHolder{Node: "a", Command: text}}
 	}

@@ -37,7 +37,7 @@ func heldBy(node string, pid int, via api.Via) api.Lock {
 }
 
 // Any client can read a fence, so a matching fence is not enough to verify a claim.
-func TestMatchingFenceAloneDoesNotVerifyClaim(t *testing.T) {
+func TestMatchingFencingTokenAloneDoesNotProveLeadership(t *testing.T) {
 	own := heldBy("self", 42, api.ViaRedis)
 	for name, tt := range map[string]struct {
 		holder    string

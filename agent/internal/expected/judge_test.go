@@ -166,7 +166,7 @@ func TestFailingElectionsAreDetected(t *testing.T) {
 	}
 }
 
-func TestWarningsAreBounded(t *testing.T) {
+func TestJobWarningsBeyondTheFirstTenAreSummarized(t *testing.T) {
 	s := Snapshot{At: now, Full: true}
 	for i := range 13 {
 		s.Names = append(s.Names, Name{Name: string(rune('a' + i)), Kind: lockclient.KindPeriodic, Runs: []runs{{exited("a", hour, hour, 2)}}})

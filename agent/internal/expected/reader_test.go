@@ -10,7 +10,7 @@ import (
 
 // While Redis is slow, the last snapshot stops being current as soon as its locks could have
 // expired. Its details are kept longer, so that active alerts do not disappear.
-func TestSnapshotAgesWhileRedisIsSlow(t *testing.T) {
+func TestSnapshotIsMarkedStaleWhileRedisIsSlow(t *testing.T) {
 	for _, tc := range []struct {
 		age     time.Duration
 		current bool

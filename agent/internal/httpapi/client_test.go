@@ -16,9 +16,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// TestClientAndServerAgree drives the endpoint through the client that Go
+// TestGoClientCallsRoundTripThroughTheServer drives the endpoint through the client that Go
 // programs and the command line use.
-func TestClientAndServerAgree(t *testing.T) {
+func TestGoClientCallsRoundTripThroughTheServer(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		a.locks.Locks = []api.Lock{{Name: "a/b", Fence: 3}}

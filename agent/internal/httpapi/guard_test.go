@@ -27,7 +27,7 @@ func problemOf(t *testing.T, a testResponse) api.Problem {
 	return p
 }
 
-func TestRejectedRequestsReturnAProblem(t *testing.T) {
+func TestRejectedRequestsReturnAProblemJSONResponse(t *testing.T) {
 	e := startServer(t, newFakeAgent(), func(c *httpserver.Config) { c.Policy.AllowedHosts = []string{"peer.example.com"} })
 	const js = "Content-Type: application/json"
 	tests := []struct {

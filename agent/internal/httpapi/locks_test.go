@@ -326,7 +326,7 @@ func TestLockHoldRouteStreamsEventsAsNDJSON(t *testing.T) {
 }
 
 // The agent can distinguish a disconnected client from one that has stopped reading.
-func TestLockHoldDistinguishesDisconnectFromClientNotReading(t *testing.T) {
+func TestLockStreamDistinguishesDisconnectFromClientNotReading(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		ended := make(chan error, 1)
@@ -415,7 +415,7 @@ func TestClientAcquiresRenewsAndReleasesLocks(t *testing.T) {
 	})
 }
 
-func TestClientHoldYieldsLockEventsUntilStreamEnds(t *testing.T) {
+func TestClientYieldsLockEventsUntilStreamEnds(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		a := newFakeAgent()
 		var mu sync.Mutex

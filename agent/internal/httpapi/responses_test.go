@@ -221,7 +221,7 @@ func TestLeaveWhileLeavingReturnsConflict(t *testing.T) {
 	}
 }
 
-func TestLivenessAndReadinessProbes(t *testing.T) {
+func TestLivenessAndReadinessProbesReflectAgentHealth(t *testing.T) {
 	a := newFakeAgent()
 	a.checks = []api.Check{
 		{Name: "gossip", Status: "pass", Text: "listens"},

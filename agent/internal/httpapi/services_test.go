@@ -128,7 +128,7 @@ func twoServices() api.Services {
 	}}
 }
 
-func TestServiceReadRoutes(t *testing.T) {
+func TestServiceReadRoutesFilterInstancesAndRejectBadQueries(t *testing.T) {
 	a := newFakeAgent()
 	a.services = twoServices()
 	e := startServer(t, a)

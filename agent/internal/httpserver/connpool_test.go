@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestConnPoolSize(t *testing.T) {
+func TestConnPoolSizeFollowsOpenFileAndMemoryLimits(t *testing.T) {
 	for _, tt := range []struct {
 		openFiles          int
 		memory             int64

@@ -23,7 +23,7 @@ func (c delayedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-func TestCanceledHoldLeavesQueueUnlessRedisHangs(t *testing.T) {
+func TestCanceledLockStreamLeavesWaitQueueUnlessRedisHangs(t *testing.T) {
 	const latency = 20 * time.Millisecond
 	for _, tt := range []struct {
 		name    string

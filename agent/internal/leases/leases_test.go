@@ -159,7 +159,7 @@ func wantProblem(t testing.TB, what string, err error, status int, kind api.Kind
 	}
 }
 
-func TestLeaseAcquireRenewAndRelease(t *testing.T) {
+func TestLeaseKeepsLockHeldAcrossRenewalsUntilReleased(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		l := w.acquire("demo", 3000, 0)
@@ -387,7 +387,7 @@ func TestWaitersAreBounded(t *testing.T) {
 }
 
 // Releasing a hold by its lease also ends its stream.
-func TestReleasingAHoldEndsItsStream(t *testing.T) {
+func TestReleasingALockEndsItsEventStream(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		var events []api.HoldEventType
 		err := w.table.hold(t.Context(), "demo", mustQuery(t, 3000, 0), func(e api.HoldEvent) error {
@@ -507,7 +507,7 @@ func TestRefusedRenewalReportsTheRedisCause(t *testing.T) {
 	})
 }
 
-func TestLockRequestValidationAndDefaults(t *testing.T) {
+func TestLockRequestsAreValidatedAndGetDefaults(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		for _, c := range []struct {
 			r    api.LockRequest
@@ -552,7 +552,7 @@ func TestLockRequestValidationAndDefaults(t *testing.T) {
 	})
 }
 
-func TestRedisFailuresAreReportedAsProblems(t *testing.T) {
+func TestRedisFailuresAreReportedAsAPIErrors(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		l := w.acquire("demo", 60000, 0)
@@ -580,7 +580,7 @@ func TestRedisFailuresAreReportedAsProblems(t *testing.T) {
 	})
 }
 
-func TestCloseEndsHoldStreamsAndWaitingRequestsButKeepsLeases(t *testing.T) {
+func TestCloseEndsLockStreamsAndWaitingRequestsButKeepsLeases(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		l := w.acquire("demo", 600000, 0)
@@ -666,7 +666,7 @@ func TestLocksOutliveTheAgent(t *testing.T) {
 	})
 }
 
-func TestHoldStreamsEventsAndReleasesOnDisconnect(t *testing.T) {
+func TestLockStreamSendsEventsAndReleasesLockOnDisconnect(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		first, err := w.other.Acquire(ctx, "demo")
@@ -718,7 +718,7 @@ func TestHoldStreamsEventsAndReleasesOnDisconnect(t *testing.T) {
 	})
 }
 
-func TestHoldReportsLostOrBusyLock(t *testing.T) {
+func TestLockStreamReportsLostOrBusyLock(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		ctx := t.Context()
 		var last api.HoldEvent
@@ -799,7 +799,7 @@ func TestClientThatStopsReadingKeepsLockUntilDeadline(t *testing.T) {
 	})
 }
 
-func TestLockReturnsHolderOrProblem(t *testing.T) {
+func TestLockLookupReturnsHolderOrAPIError(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
 		_, err := w.table.Lock(t.Context(), "demo")
 		wantProblem(t, "Lock of a free lock", err, 404, api.KindNoLock, "nobody holds")

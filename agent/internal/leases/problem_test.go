@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-func TestRedisProblemKeepsItsCause(t *testing.T) {
+func TestAPIErrorForRedisFailureKeepsItsCause(t *testing.T) {
 	want := &lockclient.UnavailableError{Addr: "[::1]:6379", Cause: lockclient.CauseMemory, Err: errors.New("OOM: full"), Fix: "raise maxmemory"}
 	for name, change := range map[string]func(*api.Problem){
 		"with a reworded detail":          func(p *api.Problem) { p.Detail = "Redis is full" },

@@ -13,7 +13,7 @@ import (
 // An instance is ejected only if enough hosts see it fail more often than the other instances. Each
 // host sends 10 requests per second to this instance and 90 to the others. Cases that expect no
 // ejection also run at a tenth of that rate.
-func TestJudge(t *testing.T) {
+func TestJudgeEjectsInstanceOnlyIfEnoughHostsSeeItFailMoreThanOthers(t *testing.T) {
 	for name, c := range map[string]struct {
 		here, others float64 // share of requests that fail
 		broken       int     // hosts whose requests all fail, wherever they go
@@ -113,7 +113,7 @@ func TestOneHostCannotCauseOrPreventEjection(t *testing.T) {
 
 // Repeated ejections last 10, 20, 40 and 40 seconds. An ejection ends early if the service needs
 // the instance.
-func TestEjectionBacksOffAndEndsEarlyIfNeeded(t *testing.T) {
+func TestEjectionBacksOffAndEndsEarlyIfServiceNeedsTheInstance(t *testing.T) {
 	var j outlier.Evaluator
 	bad := outlier.Report{Instance: outlier.Count{Requests: 50, Failed: 50}, Others: outlier.Count{Requests: 50}}
 	out := func(mayEject func(second int) bool) (seconds int) {

@@ -10,7 +10,7 @@ import (
 )
 
 // Two listeners share a port with SO_REUSEPORT. The port is open until both have stopped listening.
-func TestKernelFindsListeners(t *testing.T) {
+func TestKernelReportsPortOpenUntilItsLastListenerCloses(t *testing.T) {
 	var kernel Kernel
 	defer kernel.Close()
 	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
@@ -54,7 +54,7 @@ func TestKernelFindsListeners(t *testing.T) {
 	}
 }
 
-func TestKernelOwnsIsTrueOnlyForLocalAddresses(t *testing.T) {
+func TestKernelReportsOnlyThisHostsAddressesAsLocal(t *testing.T) {
 	var kernel Kernel
 	all, err := net.InterfaceAddrs()
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 )
 
 // A check's ExpireAfter survives a restart, and applies only to that check.
-func TestExpireAfterIsPerCheckAndSurvivesRestart(t *testing.T) {
+func TestExpirySettingAppliesPerCheckAndSurvivesRestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()
 		r := openRegistry(t, disk)

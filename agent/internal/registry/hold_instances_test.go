@@ -186,7 +186,7 @@ func TestAnnouncedInstanceUsesDefinitionOfNewestConnectedProcess(t *testing.T) {
 	})
 }
 
-func TestHolderIsEvictedIfItsDefinitionNoLongerFits(t *testing.T) {
+func TestAnnouncementEndsIfItsDefinitionNoLongerFitsGossipRecord(t *testing.T) {
 	runHolds(t, func(s *holdScenario) {
 		large := api.Registration{Port: 80, Tags: []string{strings.Repeat("x", 8000)}}
 		first := startHold(s.Context(), s.r, large)
@@ -201,7 +201,7 @@ func TestHolderIsEvictedIfItsDefinitionNoLongerFits(t *testing.T) {
 	})
 }
 
-func TestHoldRegistersNoInstanceIfConfirmationCannotBeSent(t *testing.T) {
+func TestAnnouncingRegistersNoInstanceIfConfirmationCannotBeSent(t *testing.T) {
 	runHolds(t, func(s *holdScenario) {
 		err := s.r.Hold(s.Context(), "web", api.Registration{Port: 80}, func(string, string) error { return io.ErrClosedPipe })
 		expectResult(s.T, err, "closed pipe")

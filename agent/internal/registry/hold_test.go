@@ -74,7 +74,7 @@ func TestAnnouncedInstanceConflictsWithOtherRegistrations(t *testing.T) {
 	})
 }
 
-func TestHoldEnforcesOwnershipAndQuotas(t *testing.T) {
+func TestAnnouncingAnInstanceEnforcesOwnershipAndQuotas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := newDisk()
 		disk.fail(syscall.ENOSPC) // a hold does not need the disk

@@ -83,7 +83,7 @@ func TestUnhealthyInstanceExpires(t *testing.T) {
 	runScenario(t, s, "9m reload =critical 2m =gone reload =gone 1h passing =passing 10m =critical 2m =gone")
 }
 
-func TestInvalidExpireAfterIsRejected(t *testing.T) {
+func TestInvalidExpirySettingIsRejected(t *testing.T) {
 	for want, reg := range map[string]api.Registration{
 		"needs a check or a ttl": {Port: 1, ExpireAfterMS: 5000},
 		"999ms: want 1s":         {Port: 1, ExpireAfterMS: 999, Check: &api.ServiceCheck{TTLMS: 1000}},

@@ -243,7 +243,7 @@ func TestPageListsUnseenMembers(t *testing.T) {
 }
 
 // The table of services says which instances are in rotation, and why the others are not.
-func TestServiceTableExplainsRotation(t *testing.T) {
+func TestServiceTableExplainsWhyInstancesAreOutOfRotation(t *testing.T) {
 	with := func(node string, change func(*api.ServiceInstance)) api.ServiceInstance {
 		i := api.ServiceInstance{Node: node, ID: "web", Addr: "fd00::1", Port: 80, State: api.StateAlive, Eligible: true, Health: api.HealthPassing, Weight: 1}
 		change(&i)
@@ -333,7 +333,7 @@ func TestDownServicesAreListedFirst(t *testing.T) {
 }
 
 // The page shows how long a damped member must wait to return to rotation.
-func TestPageShowsRemainingDampingTime(t *testing.T) {
+func TestPageShowsTimeUntilFlappingMemberReturnsToRotation(t *testing.T) {
 	s := web.Snapshot{Status: api.Status{Node: api.StatusNode{State: api.PhaseAlive, DampedMS: 28000}}}
 	want := web.Fact{Key: "state", Value: "alive", Note: "in rotation again after 28 s without trouble"}
 	if got := web.NewView(s).Agent; !slices.Contains(got, want) {

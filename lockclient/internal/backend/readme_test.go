@@ -8,7 +8,7 @@ import (
 )
 
 // The README lists every error code under the action that the client actually takes.
-func TestReadmeListsEachReplyUnderItsAction(t *testing.T) {
+func TestReadmeMatchesHowEachRedisErrorReplyIsHandled(t *testing.T) {
 	page, err := os.ReadFile("../../README.md")
 	if err != nil {
 		t.Fatal(err)

@@ -98,7 +98,7 @@ func FuzzRefused(f *testing.F) {
 	})
 }
 
-func TestBackoff(t *testing.T) {
+func TestBackoffDelayStaysWithinBounds(t *testing.T) {
 	for attempt := range 20 {
 		for range 100 {
 			if d := Backoff(attempt); d < 50*time.Millisecond || d > 1500*time.Millisecond {

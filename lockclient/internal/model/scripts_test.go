@@ -17,7 +17,7 @@ import (
 
 var update = flag.Bool("update", false, "write what the scripts do to testdata/scripts")
 
-// TestScripts runs the scenarios in testdata/scripts on the embedded Redis with a frozen clock.
+// TestScriptsProduceTheRecordedOutputForEachScenario runs the scenarios in testdata/scripts on the embedded Redis with a frozen clock.
 // They cover what the model omits, such as shared holds and millisecond timing. A step is one of
 // these lines:
 //
@@ -27,7 +27,7 @@ var update = flag.Bool("update", false, "write what the scripts do to testdata/s
 //
 // The indented lines below a step show its reply, the published messages and the changed keys.
 // Processes a, b and c each subscribe to the channel with their name.
-func TestScripts(t *testing.T) {
+func TestScriptsProduceTheRecordedOutputForEachScenario(t *testing.T) {
 	files, err := filepath.Glob("testdata/scripts/*.txt")
 	if err != nil || len(files) == 0 {
 		t.Fatalf("found no scenarios in testdata/scripts: %v", err)
@@ -157,7 +157,7 @@ func describeKeys(m *miniredis.Miniredis) (lines []string) {
 }
 
 // A renewal that arrives after the release does not shorten the AtLeast period.
-func TestAtLeastOutlivesALateRenewal(t *testing.T) {
+func TestLateRenewalDoesNotShortenMinimumHoldTime(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		renew := source(t, "renew.lua", nil)
 		a := w.Client("a")
@@ -179,7 +179,7 @@ func TestAtLeastOutlivesALateRenewal(t *testing.T) {
 
 // Fences must work on Redis 6.0, which lacks the GET option of SET. An unknown option simulates
 // that.
-func TestFenceWorksWithoutSetGetOption(t *testing.T) {
+func TestFencingTokenWorksIfRedisSETLacksTheGETOption(t *testing.T) {
 	s := newScenario(t)
 	acquire := source(t, "acquire.lua", &scriptBug{"Redis 6.0", "raisefence.lua", "'90000000', 'GET')", "'90000000', 'UNKNOWN')"})
 	for _, want := range []string{"3599090000", "3599090001"} { // the clock is frozen

@@ -333,9 +333,9 @@ var modelTraces = sync.OnceValues(func() (witnesses, random []*modelTrace) {
 	return witnesses, random
 })
 
-// TestModelTraces replays the model's traces with the real scripts, on both the embedded Redis and
+// TestModelTracesMatchTheRealLuaScripts replays the model's traces with the real scripts, on both the embedded Redis and
 // redis-server.
-func TestModelTraces(t *testing.T) {
+func TestModelTracesMatchTheRealLuaScripts(t *testing.T) {
 	slow.Simulation(t)
 	witnesses, random := modelTraces()
 	all := append(slices.Clone(witnesses), random...)

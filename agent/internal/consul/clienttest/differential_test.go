@@ -45,9 +45,9 @@ var registrations = []string{
 	`{"Name":"订单服务","Port":8082,"Meta":{"owner":"支付 <pay@example.com>"}}`,
 }
 
-// TestAgainstConsul sends the same registrations and queries to a real Consul agent and to peer.
+// TestAgainstConsulResponsesDifferOnlyAsDocumented sends the same registrations and queries to a real Consul agent and to peer.
 // The responses may differ only in the ways listed on the manual's "consul" page.
-func TestAgainstConsul(t *testing.T) {
+func TestAgainstConsulResponsesDifferOnlyAsDocumented(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	j := newComparer(t)
