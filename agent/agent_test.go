@@ -114,12 +114,12 @@ func threeAgents(t *testing.T, host string) {
 	if err := b.Stop(t.Context()); err != nil {
 		t.Error(err)
 	}
-	testenv.Eventually(t, "a knows that b has left", func() bool { // cluster's TestLeaveIsQuick checks the timing
+	testenv.Eventually(t, "agent a knows that b has left", func() bool { // cluster's TestLeaveIsQuick checks the timing
 		m, err := ca.Member(t.Context(), "b")
 		return err == nil && m.State == "left" && !m.Eligible
 	})
 	c.Kill()
-	testenv.Eventually(t, "a knows that c is dead", func() bool {
+	testenv.Eventually(t, "agent a knows that c is dead", func() bool {
 		m, err := ca.Member(t.Context(), "c")
 		return err == nil && m.State == "failed" && m.Cause == "crashed"
 	})

@@ -225,7 +225,7 @@ func TestIdleConsulClientDoesNotDelayLeave(t *testing.T) {
 		c.Consul.Addr = "127.0.0.1:0"
 		c.Join = []string{b.GossipAddr()}
 	})
-	testenv.Eventually(t, "b knows a", func() bool { return b.Status(t.Context()).Cluster.Alive == 2 })
+	testenv.Eventually(t, "agent b knows a", func() bool { return b.Status(t.Context()).Cluster.Alive == 2 })
 	silent, err := net.Dial("tcp", a.ConsulAddr())
 	if err != nil {
 		t.Fatal(err)
@@ -234,7 +234,7 @@ func TestIdleConsulClientDoesNotDelayLeave(t *testing.T) {
 	consulGet(t, a, "health/service/web", nil) // accepted after the idle connection
 	began := time.Now()
 	go func() { _ = a.Stop(context.Background()) }()
-	testenv.Eventually(t, "b knows that a is gone", func() bool { return b.Status(t.Context()).Cluster.Alive == 1 })
+	testenv.Eventually(t, "agent b knows that a is gone", func() bool { return b.Status(t.Context()).Cluster.Alive == 1 })
 	if d := time.Since(began); d > 4*time.Second {
 		t.Errorf("member b saw member a leave after %v, want at most 4s because `peer agent` exits after 4.75s", d)
 	}

@@ -118,7 +118,7 @@ func TestDoctorReportsEncryptionMismatchOnce(t *testing.T) {
 		named("a", seed)(c)
 		c.DataDir = filepath.Join(dir, "a")
 	})
-	testenv.Eventually(t, "a knows both", func() bool { return len(a.Members().Members) == 3 })
+	testenv.Eventually(t, "agent a knows both", func() bool { return len(a.Members().Members) == 3 })
 	if err := a.Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -146,7 +146,7 @@ func TestDoctorSuggestsInstallingAMissingKey(t *testing.T) {
 	t.Parallel()
 	b := start(t, func(c *agent.Config) { c.Name = "b" })
 	a := start(t, func(c *agent.Config) { c.Join = []string{b.Status(t.Context()).Node.Addr} })
-	testenv.Eventually(t, "a knows b", func() bool { return len(a.Members().Members) == 2 })
+	testenv.Eventually(t, "agent a knows b", func() bool { return len(a.Members().Members) == 2 })
 	key := base64.StdEncoding.EncodeToString(make([]byte, 32))
 	if _, err := operatorClient(t, a).Raw(t.Context(), "POST", "/v1/keyring", nil, []byte(`{"op":"install","key":"`+key+`"}`)); err != nil {
 		t.Fatal(err)
@@ -170,8 +170,8 @@ func TestDoctorBlamesNeitherOfTwoSkewedClocks(t *testing.T) {
 		c.Join = []string{b.GossipAddr()}
 		c.Seams.Now = func() time.Time { return time.Now().Add(30 * time.Second) }
 	})
-	testenv.Eventually(t, "a knows both", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
-	testenv.Eventually(t, "b knows both", func() bool { return b.Status(t.Context()).Cluster.Alive == 3 })
+	testenv.Eventually(t, "agent a knows both", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
+	testenv.Eventually(t, "agent b knows both", func() bool { return b.Status(t.Context()).Cluster.Alive == 3 })
 	d, err := operatorClient(t, a).Doctor(t.Context(), "b")
 	if err != nil {
 		t.Fatal(err)

@@ -195,7 +195,7 @@ func TestReloadReportsMismatchedGossipKey(t *testing.T) {
 		c.Join = []string{a.GossipAddr()}
 		c.EncryptFile = file
 	})
-	testenv.Eventually(t, "a sees b", func() bool { return len(a.Members().Members) == 2 })
+	testenv.Eventually(t, "agent a sees b", func() bool { return len(a.Members().Members) == 2 })
 	check := func(want string) {
 		t.Helper()
 		_, err := a.Reload(t.Context())

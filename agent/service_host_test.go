@@ -63,7 +63,7 @@ func TestRuntimeTagsOverrideConfigAndPersist(t *testing.T) {
 		}
 	}
 	const shown = "map[rack:r1 zone:y]"
-	testenv.Eventually(t, "b sees the tags of a", func() bool {
+	testenv.Eventually(t, "agent b sees the tags of a", func() bool {
 		m, err := client(t, b).Member(t.Context(), "a")
 		return err == nil && fmt.Sprint(m.Tags) == shown
 	})
@@ -125,13 +125,13 @@ func TestHostDrainPropagatesAndSurvivesRestart(t *testing.T) {
 		}
 		return fmt.Sprintf("%v %d %s", m.Eligible, g.Eligible, g.Instances[0].DrainReason)
 	}
-	testenv.Eventually(t, "a has b in rotation", func() bool { return sees() == "true 1 " })
+	testenv.Eventually(t, "agent a has b in rotation", func() bool { return sees() == "true 1 " })
 
 	began := time.Now()
 	if err := cb.Drain(ctx, "", "new kernel"); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "a hears of the drain", func() bool { return sees() == "false 0 new kernel" })
+	testenv.Eventually(t, "agent a hears of the drain", func() bool { return sees() == "false 0 new kernel" })
 	t.Logf("drained for the other after %v", time.Since(began))
 	if n, err := ca.Next(ctx, api.NextQuery{Explain: true}); err != nil || !strings.Contains(fmt.Sprint(n.Explain), "draining (new kernel)") {
 		t.Errorf("Next explanation = %+v, %v; want the drain reason", n.Explain, err)
@@ -150,11 +150,11 @@ func TestHostDrainPropagatesAndSurvivesRestart(t *testing.T) {
 	if m, err := client(t, b).Member(ctx, "b"); err != nil || m.Eligible || m.DrainReason != "new kernel" {
 		t.Errorf(`Member("b") after a restart = %+v, %v; want the member still drained with the reason "new kernel"`, m, err)
 	}
-	testenv.Eventually(t, "a sees b again", func() bool { return sees() == "false 0 new kernel" })
+	testenv.Eventually(t, "agent a sees b again", func() bool { return sees() == "false 0 new kernel" })
 	if err := client(t, b).Undrain(ctx, ""); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "a has b in rotation again", func() bool { return sees() == "true 1 " })
+	testenv.Eventually(t, "agent a has b in rotation again", func() bool { return sees() == "true 1 " })
 }
 
 // With a full disk, draining and undraining still work, and so does repeating an unchanged

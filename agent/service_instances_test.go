@@ -36,7 +36,7 @@ func TestTwoInstancesOnOneHostAreListedSeparately(t *testing.T) {
 	if err := ca.Register(ctx, "web", api.Registration{ID: "web-2", Port: 81, Tags: []string{tag, "v2"}}); err != nil {
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "b knows both", func() bool {
+	testenv.Eventually(t, "agent b knows both", func() bool {
 		g, err := cb.Service(ctx, "web", api.ServicesQuery{})
 		return err == nil && len(g.Instances) == 2 && g.Instances[0].ID == "web" && g.Instances[1].ID == "web-2" && slices.Contains(g.Tags, tag)
 	})
@@ -268,7 +268,7 @@ func TestLocalServiceIsNotAnnouncedToOtherHosts(t *testing.T) {
 		}
 		return len(g.Instances)
 	}
-	testenv.Eventually(t, "a sees b's non-local instance", func() bool { return instances(a) > 0 })
+	testenv.Eventually(t, "agent a sees b's non-local instance", func() bool { return instances(a) > 0 })
 	here := instances(b)
 	there := instances(a)
 	if here != 2 || there != 1 {

@@ -318,7 +318,7 @@ func TestSelectionRespectsHealthReportedFailuresAndWeights(t *testing.T) {
 		}
 		return fmt.Sprint(got)
 	}
-	testenv.Eventually(t, "b hears of a", func() bool {
+	testenv.Eventually(t, "agent b hears of a", func() bool {
 		g, err := cb.Service(ctx, "web", api.ServicesQuery{})
 		return err == nil && len(g.Instances) == 2
 	})

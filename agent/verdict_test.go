@@ -243,11 +243,11 @@ func TestRestartedAgentReportsMissingMembers(t *testing.T) {
 		c.Name = "c"
 		c.Join = []string{a.GossipAddr()}
 	})
-	testenv.Eventually(t, "a sees three live members", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
+	testenv.Eventually(t, "agent a sees three live members", func() bool { return a.Status(t.Context()).Cluster.Alive == 3 })
 	if err := c.Stop(t.Context()); err != nil { // a member that left cleanly is not reported as missing
 		t.Fatal(err)
 	}
-	testenv.Eventually(t, "a knows that c left", func() bool { return a.Status(t.Context()).Cluster.Left == 1 })
+	testenv.Eventually(t, "agent a knows that c left", func() bool { return a.Status(t.Context()).Cluster.Left == 1 })
 	if got := kindOf(client(t, a).Forget(t.Context(), "b")); got != "409 member-not-gone" {
 		t.Errorf("Forget of a live member = %s, want 409 member-not-gone", got)
 	}

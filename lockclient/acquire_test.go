@@ -42,9 +42,9 @@ func TestTimeoutErrorDistinguishesHeldLockFromUnavailableRedis(t *testing.T) {
 	silent := make(chan error, 1)
 	waits := make(chan lockclient.Waiting, 9)
 	go func() { silent <- wait(b, 3*time.Second, lockclient.OnWait(func(w lockclient.Waiting) { waits <- w })) }()
-	locktest.ReceiveWithin(t, 20*time.Second, "the first answer", waits)
+	locktest.ReceiveWithin(t, 20*time.Second, "the first OnWait call", waits)
 	r.Stall()
-	if err := locktest.ReceiveWithin(t, 20*time.Second, "the end of the wait", silent); !errors.Is(err, lockclient.ErrUnavailable) || errors.Is(err, lockclient.ErrHeld) {
+	if err := locktest.ReceiveWithin(t, 20*time.Second, "the waiting Acquire to return", silent); !errors.Is(err, lockclient.ErrUnavailable) || errors.Is(err, lockclient.ErrHeld) {
 		t.Errorf("Acquire that timed out after Redis stopped responding = %v, want ErrUnavailable and not ErrHeld", err)
 	}
 

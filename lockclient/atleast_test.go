@@ -42,7 +42,7 @@ func TestMinimumHoldTimeKeepsTheLockAfterRelease(t *testing.T) {
 			if held, ok := errors.AsType[*lockclient.HeldError](err); ok && held.Holder.String() != "a (test)" {
 				t.Errorf(`%s: HeldError.Holder = %v, want "a (test)" without a PID because the job has finished`, name, held.Holder)
 			}
-			won := locktest.ReceiveWithin(t, 20*time.Second, "the next", locktest.AcquireInBackground(t, b, name))
+			won := locktest.ReceiveWithin(t, 20*time.Second, "the waiting Acquire to return", locktest.AcquireInBackground(t, b, name))
 			if won.Err != nil {
 				t.Fatalf("%s: the waiter's Acquire failed: %v", name, won.Err)
 			}
@@ -72,7 +72,7 @@ func TestWaiterAcquiresAsSoonAsMinimumHoldTimeEnds(t *testing.T) {
 			if err := l.Release(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			won := locktest.ReceiveWithin(t, w.TTL, "the next", next)
+			won := locktest.ReceiveWithin(t, w.TTL, "the waiting Acquire to return", next)
 			if took := won.At.Sub(began); won.Err != nil || took < keep || took > keep+20*time.Millisecond {
 				t.Errorf("first waiter gone = %v: Acquire returned after %v with error %v, want the lock after %v", gone, took, won.Err, keep)
 			}

@@ -255,7 +255,7 @@ func TestPasswordChangeKeepsHoldersAndWaiters(t *testing.T) {
 	if err := held.Release(t.Context()); err != nil {
 		t.Error(err)
 	}
-	if won := locktest.ReceiveWithin(t, 10*time.Second, "the waiter", next); won.Err != nil {
+	if won := locktest.ReceiveWithin(t, 10*time.Second, "the waiting Acquire to return", next); won.Err != nil {
 		t.Error(won.Err)
 	}
 }
@@ -329,7 +329,7 @@ func TestOutageFailsNewCallsFastAndKeepsWaiters(t *testing.T) {
 		}
 		w.Redis.RestartEmpty()
 		back := time.Now()
-		won := locktest.ReceiveWithin(t, 10*time.Second, "the waiter", next)
+		won := locktest.ReceiveWithin(t, 10*time.Second, "the waiting Acquire to return", next)
 		if won.Err != nil {
 			t.Fatal(won.Err)
 		}
@@ -393,7 +393,7 @@ func TestWaiterSurvivesInterruptedTLSHandshakes(t *testing.T) {
 				isDown.Store(false)
 				time.Sleep(6 * time.Second)
 				held.Release(t.Context())
-				if won := locktest.ReceiveWithin(t, time.Second, "the waiter", next); won.Err != nil {
+				if won := locktest.ReceiveWithin(t, time.Second, "the waiting Acquire to return", next); won.Err != nil {
 					t.Error(won.Err)
 				}
 			})

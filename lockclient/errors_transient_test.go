@@ -52,7 +52,7 @@ func TestHolderSurvivesTransientErrorReplies(t *testing.T) {
 				if err := l.Release(t.Context()); err != nil {
 					t.Errorf("the holder's Release = %v, want nil", err)
 				}
-				if err := locktest.ReceiveWithin(t, time.Second, "the turn", waiter).Err; (err == nil) != want.waiter {
+				if err := locktest.ReceiveWithin(t, time.Second, "the waiting Acquire to return", waiter).Err; (err == nil) != want.waiter {
 					t.Errorf("the waiter's Acquire = %v, want success = %v", err, want.waiter)
 				}
 				if want.waiter && (len(retryErrs) != 2 || !errors.Is(retryErrs[0], lockclient.ErrUnavailable) || retryErrs[1] != nil) {
@@ -120,7 +120,7 @@ func TestWaiterIsWarnedOfALockWithoutExpiry(t *testing.T) {
 		w.Admin().Persist(t.Context(), "peer:{demo}")
 		retryErrs := make(chan error, 1)
 		locktest.AcquireInBackground(t, w.Client("b"), "demo", lockclient.OnRetry(func(err error) { retryErrs <- err }))
-		if err := locktest.ReceiveWithin(t, time.Second, "the reason", retryErrs); !strings.Contains(fmt.Sprint(err), "by force") {
+		if err := locktest.ReceiveWithin(t, time.Second, "the waiter's retry error", retryErrs); !strings.Contains(fmt.Sprint(err), "by force") {
 			t.Errorf("the waiter's retry error = %v, want advice to release by force", err)
 		}
 	})

@@ -77,10 +77,10 @@ func TestLockHandleReleasesLockOnlyAfterTheHolderDies(t *testing.T) {
 			case <-time.After(300 * time.Millisecond):
 			}
 			close(dead)
-			if err := locktest.ReceiveWithin(t, 20*time.Second, "the release", released); err != nil {
+			if err := locktest.ReceiveWithin(t, 20*time.Second, "Handle.Release to return", released); err != nil {
 				t.Error(err)
 			}
-			won := locktest.ReceiveWithin(t, 20*time.Second, "the next", next)
+			won := locktest.ReceiveWithin(t, 20*time.Second, "the waiting Acquire to return", next)
 			if won.Err != nil || won.Lock.Fence() <= l.Fence() {
 				t.Errorf("%s: the waiter's Acquire = %v, %v, want a fence above %d", shape, won.Lock, won.Err, l.Fence())
 			}
@@ -104,7 +104,7 @@ func TestCancelledHandleReleaseKeepsTheLock(t *testing.T) {
 	ended := make(chan error, 1)
 	go func() { ended <- viaJSON(t, l.Handle()).Release(ctx, nil) }()
 	cancel()
-	if err := locktest.ReceiveWithin(t, 20*time.Second, "the end", ended); !errors.Is(err, context.Canceled) {
+	if err := locktest.ReceiveWithin(t, 20*time.Second, "the cancelled Handle.Release to return", ended); !errors.Is(err, context.Canceled) {
 		t.Errorf("Handle.Release = %v, want context.Canceled", err)
 	}
 	if !l.Valid() || l.Release(t.Context()) != nil {
@@ -140,10 +140,10 @@ func TestHandleReleaseRetriesWhileRedisIsDown(t *testing.T) {
 	default:
 	}
 	r.Heal()
-	if err := locktest.ReceiveWithin(t, 40*time.Second, "the release", released); err != nil {
+	if err := locktest.ReceiveWithin(t, 40*time.Second, "Handle.Release to return", released); err != nil {
 		t.Error(err)
 	}
-	if won := locktest.ReceiveWithin(t, 40*time.Second, "the next", next); won.Err != nil {
+	if won := locktest.ReceiveWithin(t, 40*time.Second, "the waiting Acquire to return", next); won.Err != nil {
 		t.Error(won.Err)
 	}
 }

@@ -43,7 +43,7 @@ func TestFenceKeyExpiresLaterThanTheLock(t *testing.T) {
 				next := locktest.AcquireInBackground(t, w.Client("b"), "demo")
 				age()
 				l.Release(t.Context())
-				won := locktest.ReceiveWithin(t, w.TTL, "the next", next)
+				won := locktest.ReceiveWithin(t, w.TTL, "the waiting Acquire to return", next)
 				if won.Err != nil {
 					t.Fatal(won.Err)
 				}

@@ -160,7 +160,7 @@ func TestSharedLockHoldersRenewAndExpireIndependently(t *testing.T) {
 			w.Host("b").Crash()
 			over = over.Add(locktest.Must[lockclient.Info](t)(a.Inspect(t.Context(), "demo")).ExpiresIn)
 		}
-		won := locktest.ReceiveWithin(t, 2*w.TTL, "the next", next)
+		won := locktest.ReceiveWithin(t, 2*w.TTL, "the waiting Acquire to return", next)
 		if won.Err != nil || won.Lock.Fence() <= gone.Fence() {
 			t.Fatalf("the waiter's Acquire = %v, %v, want a lock with a higher fence", won.Lock, won.Err)
 		}
@@ -322,7 +322,7 @@ func TestCloseReleasesLocksAndEndsWaits(t *testing.T) {
 		if won := locktest.ReceiveWithin(t, time.Second+w.Slack, "the waiter of the closed client", waiting); !errors.Is(won.Err, lockclient.ErrClosed) {
 			t.Errorf("the closed client's pending Acquire = %v, want ErrClosed", won.Err)
 		}
-		if won := locktest.ReceiveWithin(t, time.Second+w.Slack, "the next", next); won.Err != nil {
+		if won := locktest.ReceiveWithin(t, time.Second+w.Slack, "the waiting Acquire to return", next); won.Err != nil {
 			t.Error(won.Err)
 		}
 		info := locktest.Must[lockclient.Info](t)(b.Inspect(t.Context(), "theirs"))

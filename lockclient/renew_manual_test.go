@@ -127,7 +127,7 @@ func TestTopUpExtendsTheLeaseAfterARedisPause(t *testing.T) {
 		if err := l.Release(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		won := locktest.ReceiveWithin(t, time.Minute, "the next", next)
+		won := locktest.ReceiveWithin(t, time.Minute, "the waiting Acquire to return", next)
 		if won.Err != nil {
 			t.Fatal(won.Err)
 		}

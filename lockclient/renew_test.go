@@ -60,7 +60,7 @@ func TestHandedOverLeaseIsExtendedPromptly(t *testing.T) {
 			if err := l.Release(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			won := locktest.ReceiveWithin(t, time.Second, "the next", next)
+			won := locktest.ReceiveWithin(t, time.Second, "the waiting Acquire to return", next)
 			if won.Err != nil {
 				t.Fatal(won.Err)
 			}

@@ -48,7 +48,7 @@ func TestResentRequestKeepsItsQueuePosition(t *testing.T) {
 			if err := l.Release(t.Context()); err != nil {
 				t.Fatal(err)
 			}
-			won := locktest.ReceiveWithin(t, w.Slack+10*time.Second, fmt.Sprint("number ", i+1), next)
+			won := locktest.ReceiveWithin(t, w.Slack+10*time.Second, fmt.Sprint("the Acquire of waiter ", i+1), next)
 			if won.Err != nil {
 				t.Fatal(won.Err)
 			}
