@@ -15,12 +15,12 @@
 //
 //	kill -9; three of ten at once           V L P  TestKilledPeerIsNeverSelectedAgain, TestSimultaneousCrashesAreDetected
 //	power off, cable cut                    V P    TestSilentPeerIsDeclaredUnreachable
-//	SIGSTOP for 2, 4.5 and 30 s, an hour    V p, P TestStoppedPeerComesBack, TestStoppedProcessComesBack
-//	the agent of an only instance restarts  V      TestStoppedAgentsInstancesAreALastResort, TestGraceContinuesAfterAgentReturns
-//	repeated pauses of one host, or of all  V      TestDampedHostIsLastResort, TestSharedTroubleDampsNobody
-//	graceful leave                          V L P  TestGracefulLeave
-//	one joins 8, 32, 128; 50, 100 at once   V, V p TestJoinIsSeenByAllWithinASecond, TestManyJoinAtOnce
-//	8, 32, 72 (up to 1,000) members         V      TestScale in package cluster
+//	SIGSTOP for 2, 4.5 and 30 s, an hour    V p, P TestPausedMemberIsAliveAgainAfterResuming, TestPausedProcessIsAliveAgainAfterSIGCONT
+//	the agent of an only instance restarts  V      TestStoppedAgentsInstancesAreALastResort, TestInstancesStayALastResortAfterTheirAgentRestarts
+//	repeated pauses of one host, or of all  V      TestFlappingHostIsSelectedOnlyAsALastResort, TestClusterWideFaultMarksNoMemberAsFlapping
+//	graceful leave                          V L P  TestGracefulLeaveIsSeenByAllMembers
+//	one joins 8, 32, 128; 50, 100 at once   V, V p TestJoinIsSeenByAllWithinASecond, TestSimultaneousJoinsConverge
+//	8, 32, 72 (up to 1,000) members         V      TestScaleKeepsConvergenceTimeAndTrafficWithinLimits in package cluster
 //	partition in halves, for up to a day    V P    TestHealedPartitionConverges, TestShortPartitionHeals
 //	full outage, a third change address     V L P  TestFullRestartWithoutSeedsConverges
 //	the same, staggered                     V p    TestStaggeredFullRestartConverges
@@ -34,29 +34,29 @@
 //	all leave at once                       V L P  TestSimultaneousLeavesDoNotBlock
 //	address changed; start before it        P      TestAddressChangeIsSeenWithoutARestart, TestAgentJoinsOnceItsHostHasAnAddress
 //	an interface down for 20 s              P      TestHostRejoinsWhenItsInterfaceReturns
-//	a switch fails repeatedly               V p    TestRepeatedSwitchFailureDampsNoMember
+//	a switch fails repeatedly               V p    TestRepeatedSwitchFailureMarksNoMemberAsFlapping
 //	an unreachable advertised address       V P    TestUnreachableAdvertisedAddressIsReported
-//	80-100 % one-way loss, also pulsed      V P    TestHalfBrokenMember
-//	a rack of three receives no packets     V p    TestVerdictsOfRackWithInboundLossAreIgnored
-//	one-way drop between a pair             V P    TestOneWayDropFailsNoMember
-//	10 % and 20 % loss among 32             V p    TestLossyNetwork
-//	drains while 10 % of packets are lost   V      TestDrainsOnLossyNetwork
-//	TCP connections reset repeatedly        V p    TestStreamResetsChangeNoView
+//	80-100 % one-way loss, also pulsed      V P    TestHalfBrokenMemberLeavesRotationAndReturnsOnce
+//	a rack of three receives no packets     V p    TestFailureReportsFromARackWithInboundLossAreIgnored
+//	one-way drop between a pair             V P    TestOneWayPacketLossMarksNoMemberFailed
+//	10 % and 20 % loss among 32             V p    TestNoMemberIsDeclaredFailedOnALossyNetwork
+//	drains while 10 % of packets are lost   V      TestDrainsSpreadQuicklyOnALossyNetwork
+//	TCP connections reset repeatedly        V p    TestTCPResetsDoNotChangeMembership
 //	a rejecting firewall between a pair     V p    TestFirewallBetweenAPairAffectsOnlyThatPair
 //	a quarter of the members slow           V      TestSlowMembersRarelyFailHealthyOnes
 //	UDP blocked, TCP open                   V P    TestBlockedUDPIsReportedAndFailsNoMember
 //	rolling restart                         V P    TestRollingRestartSelectsOnlyRunningMembers
-//	rolling upgrade under locks, and back   P      TestUpgradeAndBack
-//	half of 10 or 70 run the last release   P, p   TestMixedVersions, TestMixedVersionsLarge
-//	many agents, services, locks, waiters   P      TestLargeCluster
-//	a partition of many, short of CPU time  P      TestLargePartition
-//	a service fails, hangs or is slow       V L    TestGrayFailure in package agent/balance
+//	rolling upgrade under locks, and back   P      TestUpgradeAndRollbackKeepServicesAndLocks
+//	half of 10 or 70 run the last release   P, p   TestMixedVersionsSeeChangesAndFailures, TestMixedVersionsLargeClusterSeesChangesAndFailures
+//	many agents, services, locks, waiters   P      TestLargeClusterSurvivesLoadAndFaults
+//	a partition of many, short of CPU time  P      TestLargePartitionHealsWithoutHelp
+//	a service fails, hangs or is slow       V L    TestGrayFailureEjectsInstanceOnAllHostsUntilItRecovers in package agent/balance
 //	wrong or missing gossip key             V L P  TestJoinNeedsTheRightGossipKey
 //	key rotation under load, a member down  V L    TestRotate… in package cluster
-//	garbage, forged packets, stream floods  V L P  TestForgedPacketsAddNoMember, TestGossipPortUnderAttack; TestStreamFloodUsesBoundedMemory in package cluster
+//	garbage, forged packets, stream floods  V L P  TestForgedPacketsAddNoMember, TestGossipPortUnderAttackStillAcceptsJoins; TestStreamFloodUsesBoundedMemory in package cluster
 //	Redis down                              V L P  TestAgentStaysReadyWhileRedisIsDown
 //	Redis stalled, cut, restarted, slow     V L p  TestLockStaysExclusiveUnderRedisFaults (its clients are in the test's process)
-//	Redis refuses, for each reason          V P    TestStatusSaysWhyRedisRefusesLocks, TestLockSaysWhyRealRedisRefuses
+//	Redis refuses, for each reason          V P    TestStatusSaysWhyRedisRefusesLocks, TestLockErrorExplainsWhyRealRedisRejectsIt
 //	a failover that loses a grant           P      TestSentinelFailoverGrantsAHigherFence in lockclient/servertest
 //	100 failovers under elect and watch     p      TestElectAndWatchSurviveRedisFailovers in lockclient/servertest
 //	holder stopped for three times its ttl  V P    TestPausedHolderFindsItsLockLost; TestSuspendedHolderLosesLockAndIsFencedOff in lockclient/servertest
@@ -64,9 +64,9 @@
 //	disk full, read-only, snapshot corrupt  V L P  TestAgentWarnsWhileItsDiskFails, TestCorruptSnapshotIsSetAside, TestAgentJoinsAndWarnsOnABrokenDisk
 //	a blocked log output                    P      TestAgentWithUnwritableLogStillJoins
 //	clock off or stepped by an hour         V      TestMembershipToleratesAWrongClock
-//	slow and many HTTP clients              V L p  TestEndpointUnderAttack; TestStalledClientsStarveNobody in package agent/internal/httpapi
-//	random faults, one after the other      V P    TestSoak, TestSoakOfProcesses
-//	random faults, and every order of them         TestRandomFaults, TestInvariantsHoldInEveryEventOrder in package cluster/internal/core
+//	slow and many HTTP clients              V L p  TestEndpointUnderAttackStaysResponsive; TestStalledClientsStarveNobody in package agent/internal/httpapi
+//	random faults, one after the other      V P    TestSoakConvergesWithoutLeaksUnderRandomFaults, TestSoakOfProcessesConvergesUnderRandomFaults
+//	random faults, and every order of them         TestRandomFaultsKeepInvariantsAndViewsConverge, TestInvariantsHoldInEveryEventOrder in package cluster/internal/core
 //
 // The tests with random loss or random faults run only in .ci/night, or with PEER_TEST_TIER=long.
 //

@@ -16,7 +16,8 @@
 //
 // testdata/accepted.txt lists the breaks that cannot be repaired, with the reasons.
 // The tests named TestLastRelease… run the last release's own tests against this tree.
-// TestUpgradeAndBack in testcluster runs the last release and this tree in one cluster.
+// TestUpgradeAndRollbackKeepServicesAndLocks in testcluster runs the last release and this tree in
+// one cluster.
 //
 // To check:
 //

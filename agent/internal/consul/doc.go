@@ -1,6 +1,6 @@
 // Package consul serves the part of Consul's HTTP API that registers and finds services, so
 // that programs written for Consul work with a peer cluster without a change. routes.go lists
-// the paths. The manual's page "consul" lists the differences, and TestAgainstConsul compares
+// the paths. The manual's page "consul" lists the differences, and a test in clienttest compares
 // that list with the answers of the real Consul.
 //
 // Writes go to this host's service registry, which applies its own validation, ownership rules

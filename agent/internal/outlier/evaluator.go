@@ -40,7 +40,7 @@ type Report struct {
 // An instance is ejected (taken out of load balancing) if its error rate is clearly above that
 // of the other instances, there are enough failures to tell, and most calling hosts see them.
 // Each host's counts are capped at those of the median host. So no host can hide or invent a
-// failure by reporting millions of requests. TestJudge has the cases.
+// failure by reporting millions of requests. The tests list the cases.
 //
 // An instance that fails half of its requests from 30 hosts is ejected after two to three
 // seconds. No healthy instance was ejected in 160 simulated hours. In those

@@ -19,7 +19,7 @@ var simulatedCurves = []curve{
 
 var silentLine = regexp.MustCompile(`one silent: .* every view after (\S+)`)
 
-// readSimulated returns the figures in the output of TestScale and BenchmarkOneEvent of
+// readSimulated returns the figures in the output of the scale test and BenchmarkOneEvent of
 // package cluster.
 func readSimulated(file string) (*table, error) {
 	text, err := os.ReadFile(file)
@@ -36,7 +36,7 @@ func readSimulated(file string) (*table, error) {
 			return err == nil
 		}
 		switch silent := silentLine.FindStringSubmatch(line); {
-		case is("=== RUN TestScale/%d", &size):
+		case is("=== RUN TestScaleKeepsConvergenceTimeAndTrafficWithinLimits/%d", &size):
 		case is("%s idle, each sends %f", new(string), &value):
 			add("bytes")
 		case is("BenchmarkOneEvent/members=%d-%d %d %f ns/op", &size, &ignored, &ignored, &value):
