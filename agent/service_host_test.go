@@ -268,7 +268,7 @@ func TestHungDiskFailsRegisterButNotDrain(t *testing.T) {
 
 // After a configuration change, the tags that were set at run time no longer fit. The host drops
 // them with a warning, but stays drained.
-func TestDrainSurvivesWhenStoredTagsAreDropped(t *testing.T) {
+func TestHostStaysDrainedIfARestartDropsItsTags(t *testing.T) {
 	testenv.NeedsUnix(t, "the agent's socket")
 	t.Parallel()
 	disk := &faultyFS{files: map[string][]byte{}}

@@ -166,7 +166,7 @@ func TestMemberThatMissedKeyRotationRejoinsWithinGracePeriod(t *testing.T) {
 		})
 		t.Logf("back with the new key after %v", took)
 		if k := again.Keys(); len(k) != 2 || time.Until(k[1].Until) > 19*time.Minute+time.Second {
-			t.Errorf("the returned member's old key expires at %v, want no later than on the other members", k[1].Until)
+			t.Errorf("on the rejoined member, the old key expires in %v, want at most 19m as on the other members", time.Until(k[1].Until))
 		}
 		time.Sleep(20 * time.Minute)
 		late := w.start("late", 9, seeds(0), keyed(testKey))

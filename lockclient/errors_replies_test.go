@@ -140,7 +140,7 @@ func TestAcquireKeepsWaitingWhileRedisPausesWrites(t *testing.T) {
 				defer cancel()
 				_, err := c.Acquire(ctx, "demo", lockclient.OnRetry(func(err error) {
 					if err != nil && !strings.Contains(err.Error(), "paused writes") {
-						t.Errorf("the reported retry error is %v, want it to name the pause", err)
+						t.Errorf(`OnRetry received the error %v, want it to contain "paused writes"`, err)
 					}
 				}))
 				if err != nil {

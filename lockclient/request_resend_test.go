@@ -185,7 +185,7 @@ func TestReleaseAfterSuspensionReportsExpiry(t *testing.T) {
 }
 
 // After a suspension, whichever method is called first reports the loss.
-func TestEveryMethodReportsLossAfterSuspension(t *testing.T) {
+func TestLockIsReportedLostAfterTheHostSleepsPastItsLease(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 		a := w.Client("a")
 		for method, knows := range map[string]func(*lockclient.Lock) bool{

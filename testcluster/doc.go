@@ -56,7 +56,7 @@
 //	garbage, forged packets, stream floods  V L P  TestForgedPacketsAddNoMember, TestGossipPortUnderAttackStillAcceptsJoins; TestStreamFloodUsesBoundedMemory in package cluster
 //	Redis down                              V L P  TestAgentStaysReadyWhileRedisIsDown
 //	Redis stalled, cut, restarted, slow     V L p  TestLockStaysExclusiveUnderRedisFaults (its clients are in the test's process)
-//	Redis refuses, for each reason          V P    TestStatusSaysWhyRedisRefusesLocks, TestLockErrorExplainsWhyRealRedisRejectsIt
+//	Redis refuses, for each reason          V P    TestStatusSaysWhyRedisRefusesLocks, TestPeerLockPrintsWhyRealRedisRefusedTheLock
 //	a failover that loses a grant           P      TestSentinelFailoverGrantsAHigherFence in lockclient/servertest
 //	100 failovers under elect and watch     p      TestElectAndWatchSurviveRedisFailovers in lockclient/servertest
 //	holder stopped for three times its ttl  V P    TestPausedHolderFindsItsLockLost; TestSuspendedHolderLosesLockAndIsFencedOff in lockclient/servertest

@@ -373,7 +373,7 @@ func TestStatusSaysWhyRedisRefusesLocks(t *testing.T) {
 }
 
 // When a real Redis server refuses a lock, peer lock reports why and does not run the command.
-func TestLockErrorExplainsWhyRealRedisRejectsIt(t *testing.T) {
+func TestPeerLockPrintsWhyRealRedisRefusedTheLock(t *testing.T) {
 	t.Parallel()
 	testcluster.Processes(t, func(w *World) {
 		for want, settings := range map[string]string{

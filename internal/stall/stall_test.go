@@ -95,7 +95,7 @@ func TestDetectWithoutAgentReportsStallOnlyIfAllCandidatesKeepFailing(t *testing
 		"another waits":             {api.Lock{Waiters: []api.LockWaiter{{Node: "b"}}}, failing, false},
 	} {
 		if since := DetectWithoutAgent(epoch, tt.lock, tt.roster); since.IsZero() == tt.stalled {
-			t.Errorf("%s: DetectWithoutAgent() = %v, want stalled = %v", name, since, tt.stalled)
+			t.Errorf("%s: DetectWithoutAgent reports stalled = %v, want %v", name, !since.IsZero(), tt.stalled)
 		}
 	}
 }

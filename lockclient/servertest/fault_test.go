@@ -610,7 +610,7 @@ func staleGrant(t *testing.T, w locktest.Env, opts ...lockclient.Option) {
 	}
 	l.Release(t.Context())
 	if won := locktest.ReceiveWithin(t, w.TTL, "the next", next); won.Err != nil || won.Lock.Fence() <= l.Fence() {
-		t.Errorf("the waiter's error = %v, want nil and a higher fence", won.Err)
+		t.Errorf("the waiter's Acquire failed or did not raise the fence: error = %v, want a lock with a fence above %d", won.Err, l.Fence())
 	}
 }
 

@@ -308,7 +308,7 @@ func TestManagedRedisSupportsEveryFeature(t *testing.T) {
 					rdb.AddHook(scripts)
 					t.Cleanup(func() { // runs after the lock clients are closed
 						if err := rdb.Ping(context.Background()).Err(); err != nil || scripts.Load() == 0 {
-							t.Errorf("Ping on the caller's client after Close = %v, and its hook saw %d scripts, want nil and at least one", err, scripts.Load())
+							t.Errorf("the caller's Redis client, once the lock clients are closed: Ping() = %v, want nil; scripts sent = %d, want at least 1", err, scripts.Load())
 						}
 						rdb.Close()
 					})

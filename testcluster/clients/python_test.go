@@ -32,7 +32,7 @@ func TestCancellingAllTasksDeregistersTheInstance(t *testing.T) {
 	})
 }
 
-func TestForkedChildLeavesAnAnnouncementAlone(t *testing.T) {
+func TestServiceStaysAnnouncedWhenAForkedChildExits(t *testing.T) {
 	inEach(t, asyncio, func(h *host) { h.drive("fork-and-exit").expect("child exited", "ports 8000") })
 }
 

@@ -239,7 +239,7 @@ func TestListenRejectsUsedAndForeignAddresses(t *testing.T) {
 	}
 }
 
-func TestLoopbackBelongsToTheHost(t *testing.T) {
+func TestLoopbackListenerIsReachableOnlyFromItsOwnHost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, a, b := twoHosts(memnet.Link{Latency: time.Second})
 		l, err := a.ListenContext(t.Context(), "tcp", "127.0.0.1:80")

@@ -276,7 +276,7 @@ func TestVoteRequestIsRepeatedWhileNeighboursDisagree(t *testing.T) {
 }
 
 // A peer that is out of rotation waits longer before it acts on two accusations.
-func TestPeerOutOfRotationWaitsLongerBeforeSuspectingOthers(t *testing.T) {
+func TestUnhealthyPeerWaitsExtraTimeBeforeSuspectingOthers(t *testing.T) {
 	r := newFixture(t, 7)
 	r.leaveRotation()
 	r.votes("ss....")

@@ -498,7 +498,7 @@ func TestFailedMemberIsNoLongerCheckedButCanRefuteItsFailure(t *testing.T) {
 }
 
 // If an accusation is retracted and then repeated, the wait for objections restarts.
-func TestRetractedVoteRestartsWaitForOpposingVotes(t *testing.T) {
+func TestRetractingAFailureVoteResetsTheDecisionTimer(t *testing.T) {
 	for votes, wait := range map[string]time.Duration{".r": crashObjectionWait, "ss": silenceObjectionWait} {
 		r := newFixture(t, 7)
 		r.votes(votes)
@@ -585,7 +585,7 @@ func TestSWIMFailureReportGivesSuspectNoExtraTimeToRefute(t *testing.T) {
 
 // While SWIM's verdict is unconfirmed, the peer requests votes every voteRequestRetryEvery. If the
 // peer still hears the member, it also exchanges tables with that member to correct SWIM.
-func TestUnconfirmedSWIMFailureReportRepeatsVoteRequest(t *testing.T) {
+func TestPeerKeepsRequestingVotesWhileAFailureIsUnconfirmed(t *testing.T) {
 	for says, exchanges := range map[Evidence]int{Hears: 2, NoEvidence: 0} {
 		r := newFixture(t, 7)
 		r.setOwnEvidence(says)

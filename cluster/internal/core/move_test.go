@@ -71,7 +71,7 @@ func TestAddressChangeReplacesInstanceAndKeepsTags(t *testing.T) {
 		t.Errorf("after Move: record = %+v, body = %q, inOutage = %v, want a new, live instance with the old body", s.Record, s.body, r.selfState.inOutage)
 	}
 	if old.State != Replaced || newsTo(r.sends, recOf(1).ID, next.ID) == nil {
-		t.Errorf("after Move: old instance = %v, sent %+v, want it replaced and the new one announced", old.State, r.sends)
+		t.Errorf("after Move: state of the old instance = %v, want replaced; messages sent = %+v, want one that announces the new instance", old.State, r.sends)
 	}
 }
 

@@ -268,7 +268,7 @@ func TestWarningsFromManySourcesAreBounded(t *testing.T) {
 			return strings.Count(out.String(), "\n")
 		}
 		if n := flood(); n != maxLogSources+1 {
-			t.Errorf("a flood from many addresses logged %d lines in the first minute, want %d", n, maxLogSources+1)
+			t.Errorf("got %d log lines in the first minute of a flood from many addresses, want %d", n, maxLogSources+1)
 		}
 		time.Sleep(10 * time.Second)
 		if n := flood(); n != 0 {
@@ -277,7 +277,7 @@ func TestWarningsFromManySourcesAreBounded(t *testing.T) {
 		time.Sleep(time.Minute)
 		n := flood()
 		if n != maxLogSources+1 {
-			t.Errorf("a flood from many addresses logged %d lines in the next minute, want %d", n, maxLogSources+1)
+			t.Errorf("got %d log lines in the second minute of a flood from many addresses, want %d", n, maxLogSources+1)
 		}
 		want := fmt.Sprintf("suppressed=%d ", 2*10_000-2*maxLogSources-1)
 		if !strings.Contains(out.String(), "many sources") || !strings.Contains(out.String(), want) {
@@ -337,7 +337,7 @@ func TestLocalErrorLogsAreRateLimited(t *testing.T) {
 	})
 }
 
-func TestLimiterSurvivesAClockSetBack(t *testing.T) {
+func TestLogLimiterKeepsLoggingAfterTheClockIsSetBack(t *testing.T) {
 	now := time.Date(2026, 11, 24, 10, 0, 0, 0, time.UTC)
 	printf, out := newTestLog(hclog.Info, func() time.Time { return now })
 	printf("[ERR] memberlist: Decrypt packet failed: x from=10.0.0.1:1")

@@ -137,7 +137,7 @@ func TestLockFallsBackToTheAgentWithoutTheRedisPassword(t *testing.T) {
 	own := run("lock", "demo", "--", "true")
 	own.Env = append(own.Env, "PEER_REDIS_URL=redis://"+r.Addr())
 	if got := own.run(); got != exit.Config || !strings.Contains(own.errOut.String(), "permission denied") {
-		t.Errorf("own Redis URL with an unreadable password: exit status %d, want 78 and permission denied: %s", got, &own.errOut)
+		t.Errorf(`peer lock with PEER_REDIS_URL and an unreadable password file: exit status %d, stderr %q; want 78 and "permission denied"`, got, &own.errOut)
 	}
 }
 

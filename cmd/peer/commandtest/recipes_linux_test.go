@@ -309,7 +309,7 @@ func TestDocumentedWatchCommandSurvivesARedisOutage(t *testing.T) {
 	f.within(time.Minute, time.Now(), "each host has run once", func() bool { return len(f.starts("a")) == 1 && len(f.starts("b")) == 1 })
 }
 
-func TestRecipesBackOffOnAFailingHost(t *testing.T) {
+func TestElectUnitBacksOffWhenItsCommandKeepsCrashing(t *testing.T) {
 	t.Parallel()
 	t.Run("the preferred leader", func(t *testing.T) {
 		f := newFleet(t)

@@ -8,7 +8,7 @@ import (
 )
 
 // Every balancer picks from the peers that it was given, also after the list changes.
-func TestBalancersPickOnlyTheirPeers(t *testing.T) {
+func TestBalancersPickOnlyFromTheCurrentPeerList(t *testing.T) {
 	for _, c := range churned {
 		t.Run(c.name, func(t *testing.T) {
 			k := c.make()

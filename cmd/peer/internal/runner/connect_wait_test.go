@@ -87,7 +87,7 @@ func TestConnectWaitOptionLimitsRetriesWhileRedisIsDown(t *testing.T) {
 					code, _ = exit.CodeOf(err)
 				}
 				if took := time.Since(began); code != tt.code || took < tt.from || took > tt.to || len(notes) != tt.notes {
-					t.Errorf("the attempt ended with status %d (error: %v) after %v and printed %d messages, want status %d after %v to %v and %d messages", code, err, took, len(notes), tt.code, tt.from, tt.to, tt.notes)
+					t.Errorf("Acquire() = %v\nexit status = %d, want %d\nduration = %v, want %v to %v\nmessages printed = %d, want %d", err, code, tt.code, took, tt.from, tt.to, len(notes), tt.notes)
 				}
 			})
 		})
