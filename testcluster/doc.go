@@ -52,7 +52,7 @@
 //	a partition of many, short of CPU time  P      TestLargePartitionHealsWithoutHelp
 //	a service fails, hangs or is slow       V L    TestGrayFailureEjectsInstanceOnAllHostsUntilItRecovers in package agent/balance
 //	wrong or missing gossip key             V L P  TestJoinNeedsTheRightGossipKey
-//	key rotation under load, a member down  V L    TestRotate… in package cluster
+//	key rotation under load, a member down  V L    TestRotateUnderLoadCausesNoFalseSuspicions and others in package cluster
 //	garbage, forged packets, stream floods  V L P  TestForgedPacketsAddNoMember, TestGossipPortUnderAttackStillAcceptsJoins; TestStreamFloodUsesBoundedMemory in package cluster
 //	Redis down                              V L P  TestAgentStaysReadyWhileRedisIsDown
 //	Redis stalled, cut, restarted, slow     V L p  TestLockStaysExclusiveUnderRedisFaults (its clients are in the test's process)
