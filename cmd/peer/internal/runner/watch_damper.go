@@ -24,8 +24,9 @@ const promptWarnings = 2
 // The damper hides a new warning, by listing the instance as still passing, until the warning has
 // lasted restartTime. It does so only during a run or soon after one, and only on evidence of a loop:
 //
-//   - An instance on this host gets a warning. The other hosts presumably run the same COMMAND, so
-//     new warnings of all instances are hidden until the service is quiet.
+//   - An instance on this host gets a warning during a run, or a second warning after one. The other
+//     hosts presumably run the same COMMAND, so new warnings of all instances are hidden until the
+//     service is quiet.
 //   - An instance on another host gets warnings repeatedly. Only its own warnings are hidden.
 //
 // Merely skipping the run would not do. A COMMAND that saw the warning while it ran for another
@@ -41,7 +42,7 @@ type warningDamper struct {
 	running      bool
 	runTime      time.Duration       // of the last run
 	lastActive   time.Time           // the end of the last run, or of a restart that followed it
-	restartsSelf bool                // an instance on this host got a warning since the service was last quiet
+	restartsSelf bool                // COMMAND seems to have restarted a local instance since the service was last quiet
 	warnings     map[instanceKey]int // new warnings since the service was last quiet
 }
 
@@ -100,12 +101,13 @@ func (d *warningDamper) put(g api.ServiceGroup) error {
 		state := dampedInstance{health: inst.Health}
 		if !quiet && old.health == api.HealthPassing && inst.Health == api.HealthWarning {
 			d.warnings[key]++
-			// After a run, the first local warning may just as well be a crash, so it is not hidden.
+			// After a run, the first local warning may just as well be a crash or a deployment.
 			stoppedByRun := inst.Self && d.running
+			stoppedAgain := inst.Self && d.warnings[key] > 1
 			if stoppedByRun || d.restartsSelf || d.warnings[key] > promptWarnings {
 				state.hiddenUntil = now.Add(restartTime)
 			}
-			d.restartsSelf = d.restartsSelf || inst.Self
+			d.restartsSelf = d.restartsSelf || stoppedByRun || stoppedAgain
 		}
 		if d.restartsSelf {
 			d.lastActive = now

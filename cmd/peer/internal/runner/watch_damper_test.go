@@ -34,6 +34,8 @@ func TestWatchHidesOnlyBriefHealthWarningsFromARestartLoop(t *testing.T) {
 	for name, script := range map[string]string{
 		"warning at startup":          "wwp =wwp",
 		"local crash after a run":     "ppp ( ) 1s wpp =wpp",
+		"crash during a deployment":   "ppp ( ) 1s wpp ( ) 2s ppp ( ) 2s ppw =ppw",
+		"second local restart":        "ppp ( ) 1s wpp ( ) ppp ( ) 1s wpp =wpp ppp ppw =ppp",
 		"rollout behind a proxy":      "ppp ( pwp =pwp ) ppw =ppw ( ) pwp =pwp ( ) ppw =ppw",
 		"crashes on a quiet cluster":  restarted + "30s wpp =wpp ( ) wwp =wwp",
 		"run on a quiet cluster":      restarted + "30s ( pwp =pwp )",
@@ -170,6 +172,9 @@ func TestWatchesThatRestartTheirServiceDoNotLoop(t *testing.T) {
 			t.Run(fmt.Sprintf("%s, %d hosts", name, hosts), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					limit := hosts * (2*hosts + 4) // the start and end of one warning for each instance, and a few more
+					if loop.stopAfter > loop.run {
+						limit *= 2 // the first restart after a run looks like a deployment
+					}
 					got := loop.runs(hosts, limit)
 					if got < hosts || got == limit {
 						t.Errorf("COMMAND ran %d times, want %d to %d", got, hosts, limit-1)
