@@ -104,8 +104,8 @@ func runDev(inv *invocation) error {
 	if err := checkLoopback(addr); err != nil {
 		return exit.WithCode(exit.Config, err)
 	}
-	socket, removeSocket := devcluster.PrivateSocket()
-	defer removeSocket()
+	socket, cleanUp := devcluster.PrivateSocket(addr)
+	defer cleanUp()
 	dev, err := devcluster.Start(nodes, addr, socket, readBuildInfo().Version, inv.Logger(level, false))
 	if neterr.AddrInUse(err) {
 		return fmt.Errorf("dev: %s is in use, probably by another `peer dev` or `peer agent`; stop that one, or choose another port: %s", addr, hint.Line("peer dev --http %v", nextPort(addr)))

@@ -1,32 +1,92 @@
+//go:build unix
+
 package devcluster
 
 import (
+	"crypto/rand"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
+	"syscall"
+	"time"
 )
 
-// PrivateSocket returns a path for a unix socket in a new temporary directory, and a function that
-// removes that directory. The path is empty if no socket can be created.
+const socketName = "peer.sock"
+
+// PrivateSocket returns a path for the unix socket of the cluster that serves HTTP at addr, and a
+// function to call once the cluster has stopped. The path is in a temporary directory that only this
+// user can enter, or empty if no socket can be created.
 //
 // Clients never search there, so they reach the socket only through the cluster's own port, which
 // names it in a header, or through an explicit address.
-func PrivateSocket() (path string, remove func()) {
-	if runtime.GOOS == "windows" { // its sockets do not identify their caller
-		return "", func() {}
+func PrivateSocket(addr string) (path string, cleanUp func()) {
+	parents := []string{os.TempDir(), "/tmp"} // TMPDIR may be too long for a socket
+	path = stableSocket(addr, parents...)
+	if path != "" {
+		// The agent removes the socket. The directory stays, because another copy may be using it by
+		// then, and because no other user must take its name while clients are still retrying.
+		return path, func() {}
 	}
-	return socketUnder(os.TempDir(), "/tmp") // TMPDIR may be too long for a socket
+	return socketUnder(parents...)
 }
 
-// socketUnder uses the first of parents in which a socket works.
+// stableSocket returns the same path for every start with this user and addr, or "" if that path is
+// unsafe or in use. A lock's holder keeps retrying the socket that granted the lock, so only there can
+// it learn that a restart has freed the lock.
+func stableSocket(addr string, parents ...string) string {
+	tcp, err := net.ResolveTCPAddr("tcp", addr)
+	if err != nil || tcp.Port == 0 {
+		return ""
+	}
+	for _, parent := range parents {
+		dir := filepath.Join(parent, fmt.Sprintf("peer-dev-%d-%s-%d", os.Geteuid(), tcp.IP, tcp.Port))
+		if !filepath.IsAbs(dir) {
+			continue
+		}
+		err := os.Mkdir(dir, 0o700)
+		if err != nil && !os.IsExist(err) {
+			continue
+		}
+		path := filepath.Join(dir, socketName)
+		if !isPrivate(dir) || hasListener(path) {
+			return ""
+		}
+		// Try another name of the same length, so as not to disturb a copy that is just starting.
+		if canListen(filepath.Join(dir, rand.Text()[:len(socketName)])) {
+			return path
+		}
+		_ = os.Remove(dir) // fails unless it is empty
+	}
+	return ""
+}
+
+// isPrivate reports whether dir is a directory, and not a link, that only this user can enter.
+func isPrivate(dir string) bool {
+	info, err := os.Lstat(dir)
+	if err != nil || !info.IsDir() || info.Mode().Perm() != 0o700 {
+		return false
+	}
+	return int(info.Sys().(*syscall.Stat_t).Uid) == os.Geteuid()
+}
+
+func hasListener(path string) bool {
+	conn, err := net.DialTimeout("unix", path, time.Second)
+	if err != nil {
+		return false
+	}
+	conn.Close()
+	return true
+}
+
+// socketUnder creates a directory with a random name in the first of parents in which a socket works.
 func socketUnder(parents ...string) (path string, remove func()) {
 	for _, parent := range parents {
 		dir, err := os.MkdirTemp(parent, "peer-dev-")
 		if err != nil {
 			continue
 		}
-		path = filepath.Join(dir, "peer.sock")
+		path = filepath.Join(dir, socketName)
 		remove = func() { _ = os.RemoveAll(dir) }
 		if filepath.IsAbs(path) && canListen(path) {
 			return path, remove
