@@ -25,23 +25,33 @@ type DataDirProbe struct {
 	Dir string // if empty, nothing is tested
 
 	disk    diskqueue.Queue
-	expires time.Time // of warning; guarded by disk
+	expires time.Time                 // of warning; guarded by disk
+	started atomic.Pointer[time.Time] // of the test in progress, if any
 	warning atomic.Pointer[api.Warning]
 }
 
 // Warning returns a warning if the directory cannot be written, or nil. If the disk is slow, it
-// returns the previous result.
+// returns the previous result, until the test has taken diskqueue.Timeout.
 func (p *DataDirProbe) Warning() *api.Warning {
+	return p.probe(func() error { return writeTestFile(p.Dir, false) })
+}
+
+func (p *DataDirProbe) probe(write func() error) *api.Warning {
 	if p.Dir == "" {
 		return nil
 	}
 	_ = p.disk.Do(dataDirProbeWait, func() error {
 		if time.Now().After(p.expires) {
-			p.warning.Store(dataDirWarning(p.Dir, writeTestFile(p.Dir, false)))
+			p.started.Store(new(time.Now()))
+			p.warning.Store(dataDirWarning(p.Dir, write()))
+			p.started.Store(nil)
 			p.expires = time.Now().Add(dataDirProbeTTL)
 		}
 		return nil
 	})
+	if started := p.started.Load(); started != nil && time.Since(*started) >= diskqueue.Timeout {
+		return dataDirWarning(p.Dir, diskqueue.ErrTimeout)
+	}
 	return p.warning.Load()
 }
 
@@ -63,17 +73,27 @@ func (d *diagnosis) checkDataDir(disk *diskqueue.Queue, dir string, otherUser bo
 	d.addFinding("settings", w.Code, w.Text, w.Fix)
 }
 
-// writeTestFile writes a file in dir and removes it. With flush, it waits until the data is on disk.
+// writeTestFile writes a temporary file in dir. With flush, it waits until the data is on disk.
 func writeTestFile(dir string, flush bool) error {
-	f, err := os.CreateTemp(dir, ".doctor-*")
+	// A file without a name does not change the directory, which would make a running tar fail.
+	f, err := createUnnamed(dir)
+	if err == nil {
+		return fillAndClose(f, flush)
+	}
+	// File systems refuse unnamed files with various errors, so only an ordinary file can tell.
+	f, err = os.CreateTemp(dir, ".doctor-*")
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(make([]byte, 4096)) // an empty file would succeed on a full disk
+	return cmp.Or(fillAndClose(f, flush), os.Remove(f.Name()))
+}
+
+func fillAndClose(f *os.File, flush bool) error {
+	_, err := f.Write(make([]byte, 4096)) // an empty file would succeed on a full disk
 	if err == nil && flush {
 		err = f.Sync()
 	}
-	return cmp.Or(err, f.Close(), os.Remove(f.Name()))
+	return cmp.Or(err, f.Close())
 }
 
 // dataDirWarning explains err, the result of a write in dir. It returns nil if err is nil.

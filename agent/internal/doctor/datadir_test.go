@@ -26,3 +26,25 @@ func TestDataDirWarningEndsAfterRepair(t *testing.T) {
 		}
 	})
 }
+
+func TestDataDirProbeWarnsOnceTheDiskHasHungForThreeSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := DataDirProbe{Dir: "/data"}
+		thaw := make(chan error)
+		write := func() error { return <-thaw }
+		began := time.Now()
+		p.probe(write)
+		time.Sleep(time.Until(began.Add(2900 * time.Millisecond)))
+		if w := p.probe(write); w != nil {
+			t.Errorf("warning after 2.9s = %+v, want none", w)
+		}
+		time.Sleep(time.Until(began.Add(3 * time.Second)))
+		if w := p.probe(write); w == nil || w.Fix != "check the disk or mount of /data" {
+			t.Errorf("warning after 3s = %+v, want one about the hung disk", w)
+		}
+		close(thaw)
+		if w := p.probe(write); w != nil {
+			t.Errorf("warning after the disk has recovered = %+v, want none", w)
+		}
+	})
+}
