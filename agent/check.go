@@ -7,6 +7,7 @@ import (
 
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // CheckConfig configures a health check of a service. Exactly one of HTTP, TCP, GRPC and TTL
@@ -53,8 +54,9 @@ func (c CheckConfig) spec() checks.Spec {
 	return s
 }
 
-// redacted returns c without the values of its headers.
+// redacted returns c without the values of its headers and the secrets in its URL.
 func (c CheckConfig) redacted() CheckConfig {
+	c.HTTP = secret.MaskParameters(c.HTTP)
 	if c.Header == nil {
 		return c
 	}
@@ -68,7 +70,7 @@ func (c CheckConfig) redacted() CheckConfig {
 	return c
 }
 
-// redactChecks returns a copy of services without the values of their checks' headers.
+// redactChecks returns a copy of services without the secrets of their checks.
 func redactChecks(services []ServiceConfig) []ServiceConfig {
 	services = slices.Clone(services)
 	for i := range services {

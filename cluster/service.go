@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/peerhq/peer/cluster/internal/text"
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // Service is a service on the host of a peer, which announces it.
@@ -112,7 +113,7 @@ func validateServices(services []Service) error {
 			bad("weight", "weight %d: want 0 to %d", s.Weight, maxWeight)
 		}
 		if len(s.Addr) > 253 || text.Unprintable(s.Addr) >= 0 || strings.ContainsAny(s.Addr, " \t") {
-			bad("addr", "address %q: want a host name or an IP address", text.Safe(s.Addr))
+			bad("addr", "address %s: want a host name or an IP address", secret.QuotePart(text.Safe(s.Addr), s.Addr))
 		}
 		if !knownHealth(s.Health) {
 			bad("health", "health %q: want passing, warning or critical", text.Safe(s.Health))

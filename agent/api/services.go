@@ -134,7 +134,7 @@ const (
 // CheckStatus is the last result of a check.
 type CheckStatus struct {
 	Kind      CheckKind     `json:"kind"`
-	Target    string        `json:"target"`
+	Target    string        `json:"target"` // URL parameters that look like secrets are masked
 	Health    ServiceHealth `json:"health"`
 	Output    string        `json:"output"`
 	Since     time.Time     `json:"since"`      // when the health last changed

@@ -6,6 +6,8 @@ import (
 	"net/url"
 	"strings"
 	"time"
+
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // Health values, as in package api.
@@ -74,12 +76,12 @@ func (s Spec) Kind() string {
 	return ""
 }
 
-// Target returns the URL, address or TTL, for display.
+// Target returns the URL, address or TTL, for display. Secrets in the URL are masked.
 func (s Spec) Target() string {
 	if s.TTL != 0 {
 		return s.TTL.String()
 	}
-	return s.HTTP + s.TCP + s.GRPC
+	return secret.MaskParameters(s.HTTP) + s.TCP + s.GRPC
 }
 
 // address returns the host and port that are probed, or "" for a TTL.

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // Bounds of a Spec.
@@ -60,7 +62,7 @@ func (s Spec) Validate() error {
 		err   error
 	}{
 		{"http", s.HTTP != "", true, "", validateURL(s.HTTP)},
-		{"tcp", s.TCP != "", true, "", validateHostPort(s.TCP)},
+		{"tcp", s.TCP != "", true, "", validateHostPort(s.TCP, s.TCP)},
 		{"grpc", s.GRPC != "", true, "", validateGRPC(s.GRPC)},
 		{"header", len(s.Header) > 0, s.HTTP+s.GRPC != "", "it needs http or grpc", validateHeader(s.Header)},
 		{"method", s.Method != "", s.HTTP != "", "it needs http", validateMethod(s.Method)},
@@ -132,11 +134,11 @@ func validateURL(s string) error {
 	case err != nil && strings.Contains(s, "@"), err == nil && u.User != nil:
 		return errors.New("the URL has a user or password, which everybody who lists the services would see: send them in the Authorization header")
 	case err != nil:
-		return fmt.Errorf("%q is not a URL", s)
+		return fmt.Errorf("%s is not a URL", secret.QuoteAddress(s))
 	case u.Scheme != "http" && u.Scheme != "https", u.Hostname() == "":
-		return fmt.Errorf("%q: want a URL such as http://127.0.0.1:8080/healthz", s)
+		return fmt.Errorf("%s: want a URL such as http://127.0.0.1:8080/healthz", secret.QuoteAddress(s))
 	case u.Port() != "":
-		return validatePort(u.Port())
+		return validatePort(u.Port(), s)
 	}
 	return nil
 }
@@ -144,22 +146,22 @@ func validateURL(s string) error {
 func validateGRPC(s string) error {
 	hostport, service, _ := strings.Cut(s, "/")
 	if len(service) > 200 || !isVisibleASCII(service, "") {
-		return fmt.Errorf("%q is not the name of a gRPC service", service)
+		return fmt.Errorf("%s is not the name of a gRPC service", secret.QuotePart(service, s))
 	}
-	return validateHostPort(hostport)
+	return validateHostPort(hostport, s)
 }
 
-func validateHostPort(s string) error {
+func validateHostPort(s, target string) error {
 	host, port, err := net.SplitHostPort(s)
 	if err != nil || host == "" || len(host) > 253 || !isVisibleASCII(host, "/") {
-		return fmt.Errorf("%q: want HOST:PORT, such as 127.0.0.1:5432", s)
+		return fmt.Errorf("%s: want HOST:PORT, such as 127.0.0.1:5432", secret.QuotePart(s, target))
 	}
-	return validatePort(port)
+	return validatePort(port, target)
 }
 
-func validatePort(p string) error {
+func validatePort(p, target string) error {
 	if n, err := strconv.ParseUint(p, 10, 16); err != nil || n == 0 {
-		return fmt.Errorf("port %q: want a number from 1 to 65535", p)
+		return fmt.Errorf("port %s: want a number from 1 to 65535", secret.QuotePart(p, target))
 	}
 	return nil
 }

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // A WorkerURL is the health check URL for the workers of an election: the process that the leader
@@ -22,13 +24,13 @@ type WorkerURL struct{ base url.URL }
 func ParseWorkerURL(text string, shards int) (*WorkerURL, error) {
 	u, err := url.Parse(text)
 	if err != nil || !slices.Contains([]string{"http", "https", "tcp", "grpc"}, u.Scheme) {
-		return nil, fmt.Errorf("check %.80q: want http://…, https://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]", text)
+		return nil, fmt.Errorf("check %s: want http://…, https://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]", secret.QuoteAddress(text))
 	}
 	highest := math.MaxUint16 - (shards - 1)
 	port, _ := strconv.Atoi(u.Port())
 	portFits := port >= 1 && port <= highest
 	if shards > 1 && !portFits {
-		return nil, fmt.Errorf("check %.80q: name the port of shard 0, from 1 to %d; shard i is checked on that port plus i", text, highest)
+		return nil, fmt.Errorf("check %s: name the port of shard 0, from 1 to %d; shard i is checked on that port plus i", secret.QuoteAddress(text), highest)
 	}
 	w := &WorkerURL{base: *u}
 	if err := w.Spec(0).Validate(); err != nil {

@@ -1,5 +1,5 @@
 // Package secret reads files that hold secrets, and checks that they are private: gossip keys,
-// tokens, passwords and the keys of certificates.
+// tokens, passwords and the keys of certificates. It also masks the secrets in URLs.
 //
 // A file is private if one of these holds:
 //

@@ -33,7 +33,7 @@ func Check(c any) error {
 			err := s.Check(text)
 			// The error may quote the value. Replace it if the value is a misplaced URL with a password.
 			if err != nil && s.Redact == nil && strings.Contains(text, "://") {
-				if _, secret := lockclient.RedactURL(text); secret {
+				if _, secret := lockclient.RedactURL(text); secret || hasLoneUser(text) {
 					err = errors.New("this is a URL with a password; put it in redis.url instead")
 				}
 			}

@@ -91,6 +91,7 @@ func splitCommas(values []string) (out []string) {
 func quote(text string) string {
 	if strings.Contains(text, "://") {
 		text, _ = lockclient.RedactURL(text)
+		text = maskUser(text)
 	}
 	if r := []rune(text); len(r) > 40 {
 		text = string(r[:40]) + "…"

@@ -133,12 +133,3 @@ func (s Setting) Usage() string {
 	}
 	return s.Help + " (default: " + s.UnsetHelp + s.Default + ")"
 }
-
-// redacted returns a value without its secrets.
-func (s Setting) redacted(value string) string {
-	if s.Redact == nil {
-		return value
-	}
-	shown, _ := s.Redact(value)
-	return shown
-}

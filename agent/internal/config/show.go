@@ -34,7 +34,7 @@ func Values(c any, origins Origins) []Value {
 			if key, isMapEntry := strings.CutPrefix(path, s.Path+"."); isMapEntry {
 				text = key + "=" + text
 			}
-			shown = append(shown, s.redacted(text))
+			shown = append(shown, s.redacted(text, reflect.ValueOf(c)))
 			from = append(from, cmp.Or(origins[path], origins[s.Path]))
 		}
 		if v.Kind() == reflect.Map {
@@ -70,15 +70,6 @@ func NamedFiles(c any) []string {
 		}
 	}
 	return out
-}
-
-// Redact removes the secrets from the struct that into points to.
-func Redact(into any) {
-	for path, v := range fields(reflect.ValueOf(into).Elem()) {
-		if s := findSetting(path); s != nil && s.Redact != nil {
-			v.SetString(s.redacted(v.String()))
-		}
-	}
 }
 
 const sampleHead = `# peer.yaml: the settings of ` + "`peer agent`" + `. All are optional; the values in comments are

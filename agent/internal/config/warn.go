@@ -54,6 +54,7 @@ var rules = sync.OnceValue(func() []rule {
 		{isFlagOrVariable, re(`^--[a-z]`), "its value looks like a flag, so the real value is probably missing: add it"},
 		{isNotFreeText, re(`^(?i:none|null|nil|undefined|off|false|disabled)$`), "this word does not turn the setting off: leave the setting out"},
 		{nil, re("^" + regexp.QuoteMeta(RedactedText) + "$"), "this is what `peer config show` prints in place of a secret: write the real value"},
+		{nil, re("=" + regexp.QuoteMeta(secret.Mask)), "`peer config show` prints " + secret.Mask + " in place of a secret: write the real value"},
 		{only("tags"), re(`[,;\s][\w.-]+=`), "this looks like several tags, but is read as one: repeat --tag for each, or separate them with commas in PEER_TAGS"},
 		{only("redis.url"), re(`^rediss?://([^/]*@)?(:\d+)?(/|$)`), "it names no host, so localhost is used: write the host"},
 		{only("redis.url"), re(`#`), "what follows # is ignored: remove it"},
@@ -131,10 +132,7 @@ func (l *loader) warnExplicitZero(s *Setting, v reflect.Value) {
 // warnMissingPassword warns about a Redis URL with a user and no password. Usually the colon was
 // forgotten, as in redis://PASSWORD@host.
 func (l *loader) warnMissingPassword() {
-	url := l.value("redis.url").String()
-	_, rest, _ := strings.Cut(url, "://")
-	user, _, found := strings.Cut(rest, "@")
-	if found && user != "" && !strings.ContainsAny(user, ":/") && l.value("redis.password_file").IsZero() {
+	if hasLoneUser(l.value("redis.url").String()) && l.value("redis.password_file").IsZero() {
 		l.warn(l.origins["redis.url"], "redis.url", "it has a user but no password, so peer does not log in: write redis://:PASSWORD@HOST, or set redis.password_file")
 	}
 }

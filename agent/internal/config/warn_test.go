@@ -59,7 +59,7 @@ func TestSuspiciousValueWarnsOnceAndIsApplied(t *testing.T) {
 		{input{yaml: "name: a", files: confD("a.yaml", "name: null")}, "name=a", "an empty value does not remove"},
 		{input{env: "PEER_REDIS_URL=redis://:6379"}, "redis.url=redis://:6379", "names no host"},
 		{input{env: "PEER_REDIS_URL=redis://h/0#x"}, "redis.url=redis://h/0", "what follows # is ignored"},
-		{input{env: "PEER_REDIS_URL=redis://u@h"}, "redis.url=redis://u@h", "a user but no password"},
+		{input{env: "PEER_REDIS_URL=redis://u@h"}, "redis.url=redis://(redacted)@h", "a user but no password"},
 		{input{env: "PEER_REDIS_URL=redis+sentinel://h/m?sentinel_password=SECRET+1"}, "redis.url=redis+sentinel://h/m", "stands for a space"},
 		{input{env: "PEER_REDIS_PASSWORD_FILE=etc/p", files: map[string]string{"p": "SECRET \n"}}, "redis.password_file=etc/p", "the spaces around the password"},
 		{input{env: "PEER_REDIS_ULR=x"}, "", "PEER_REDIS_ULR sets nothing; did you mean PEER_REDIS_URL?"},

@@ -48,6 +48,24 @@ func TestRefusedRegistrationsAreLoggedWithoutFlooding(t *testing.T) {
 	})
 }
 
+func TestLogOfRefusedRegistrationsHasNoSecret(t *testing.T) {
+	testenv.Bubble(t, func(t *testing.T) {
+		h := newTestHost(t)
+		var definitions []string
+		for _, target := range []string{"redis://:SECRET@db:6379", "u:SECRET@db", "u:SECRET/x@db", "db/a b?t=SECRET", "http://db:x/?t=SECRET"} {
+			definitions = append(definitions, fmt.Sprintf(`"Address":%q`, target))
+			for _, kind := range []string{"HTTP", "TCP", "GRPC"} {
+				definitions = append(definitions, fmt.Sprintf(`"Check":{%q:%q,"Interval":"10s"}`, kind, target))
+			}
+		}
+		for i, definition := range definitions {
+			h.put("service/register", fmt.Sprintf(`{"Name":"db-%d","Port":1,%s}`, i, definition))
+		}
+		h.expectLogged(t, "refused", len(definitions))
+		h.expectLogged(t, "SECRET", 0)
+	})
+}
+
 func TestRegistrationWithWrongHostOrTokenIsLogged(t *testing.T) {
 	h := newTestHost(t)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

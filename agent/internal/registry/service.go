@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // Service is the record of one instance on this host, whether it comes from the configuration,
@@ -158,7 +159,8 @@ func (s Service) validateAddr(singleHost bool) error {
 	ip = ip.Unmap()
 	switch {
 	case err != nil && s.Addr != "" && !isHostName(s.Addr), ip.IsMulticast(), ip == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
-		return fmt.Errorf("%q is not an IP address or host name: use a value like 192.0.2.1, 2001:db8::1 or db.example.com, without a port", text.Clip(s.Addr))
+		return fmt.Errorf("%s is not an IP address or host name: use a value like 192.0.2.1, 2001:db8::1 or db.example.com, without a port",
+			secret.QuotePart(text.Clip(s.Addr), s.Addr))
 	case zoned:
 		return fmt.Errorf("%q names an interface of this host, which balancers and other hosts cannot use: use an address without a %% zone", text.Clip(s.Addr))
 	case ip.IsUnspecified():

@@ -25,17 +25,20 @@ import (
 
 // HTTP check options take effect whether they come from the configuration file, flags or the API,
 // and they survive a restart. Header values never appear in output, logs or API responses, even
-// though the checked server echoes them.
+// though the checked server echoes them. Nor does a token in the URL, or a Redis password that was
+// written as a user name.
 func TestCheckHeadersStaySecret(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	var asked sync.Map
 	target := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key := r.Header.Get("X-Key")
-		asked.Store(r.Method+" "+r.TLS.ServerName+" "+key, true)
+		asked.Store(r.Method+" "+r.TLS.ServerName+" "+key+" "+r.URL.RawQuery, true)
 		http.Redirect(w, r, "https://"+key+".invalid/"+key, http.StatusFound)
 	}))
 	defer target.Close()
+	const query = "token=CANARY-4"
+	target.URL += "/?" + query
 	dir := testenv.ShortDir(t)
 	put := func(name, text string) string {
 		path := filepath.Join(dir, name)
@@ -54,6 +57,7 @@ bind: %s
 join: [%q]
 data_dir: %s/data
 http: {addr: %q, socket: %[3]s/s, pprof: true}
+redis: {url: "unix://CANARY-5@%[3]s/no-redis"}
 consul: {addr: %[5]q}
 services:
   - {name: file, port: 1, check: {http: %q, header: {X-Key: CANARY-1}, method: PUT, ca_file: %q, tls_server_name: example.com}}
@@ -106,7 +110,7 @@ services:
 	checked := func() {
 		t.Helper()
 		for _, request := range []string{"PUT example.com CANARY-1", "POST example.com CANARY-2", "HEAD web CANARY-3"} {
-			until(request, func() bool { _, seen := asked.Load(request); return seen })
+			until(request, func() bool { _, seen := asked.Load(request + " " + query); return seen })
 		}
 		until("all three checks have a result", func() bool { return strings.Count(run("services", "--local"), "answers 302") == 3 })
 	}

@@ -71,7 +71,7 @@ func checksFromFlags(inv *invocation) ([]api.ServiceCheck, error) {
 			spec.GRPCUseTLS = inv.Bool("grpc-use-tls")
 			usedFlags = append(usedFlags, "header", "grpc-use-tls")
 		default:
-			return nil, exit.Usagef("--check %q: want http://…, https://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]", target)
+			return nil, exit.Usagef("--check %s: want http://…, https://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]", secret.QuoteAddress(target))
 		}
 		if scheme == "https" || spec.GRPCUseTLS {
 			spec.TLSServerName = inv.Flag("tls-server-name")
