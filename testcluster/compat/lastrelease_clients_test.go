@@ -14,35 +14,92 @@ import (
 // clientsDir has the last release's tests of the client packages, and the programs that they drive.
 const clientsDir = "testcluster/clients"
 
-// clientTests are the release's tests that use only the public API. TestPythonLostEvent is left out
-// because it imports private modules, and TestNodePackage because it depends on how sockets are used.
+// clientTests are the release's tests that use only the public API. TestPythonLostEventSignalsLockLoss
+// is left out because it imports private modules, and TestNodePackageLoadsAndSupportsSignalsAndBatches
+// because it depends on how sockets are used.
 var clientTests = []struct {
 	file     string
 	ci, full []string // the tests to run in each tier
 }{
-	{"docs_test.go", inBothLanguages("TestDocs"), []string{"TestPythonPage/python"}},
-	{"node_test.go", nil, []string{"TestNodePage/node", "TestNodeSignals/node", "TestNodeUnderJest/node", "TestNodeUnderHTTPMocks/node"}},
-	{"gunicorn_test.go", nil, []string{"TestGunicornRecipeWithMaxRequests/python", "TestGunicornRecipeReloadsAndStops/python"}},
-	{"evidence_test.go", nil, inBothLanguages("TestFirstCallRetriesOnlyWithEvidence", "TestOnlyAnExplicitWaitRetriesWithoutEvidence")},
+	{"docs_test.go", inBothLanguages("TestDocumentedClientProgramsRun"), []string{"TestPythonManualPageProgramsRun/python"}},
+	{
+		"node_test.go",
+		nil,
+		[]string{
+			"TestNodeManualPageProgramsRun/node",
+			"TestNodeClientHandlesSignals/node",
+			"TestNodeClientWorksUnderJest/node",
+			"TestNodeClientWorksWithHTTPMocks/node",
+			"TestNodeBatchKeepsItsLocks/node",
+		},
+	},
+	{"gunicorn_test.go", nil, []string{"TestGunicornRecipeSurvivesWorkerRecycling/python", "TestGunicornRecipeReloadsAndStops/python"}},
+	{
+		"evidence_test.go",
+		nil,
+		inBothLanguages("TestFirstCallRetriesOnlyIfTheAgentAppearsToBeStarting", "TestUnreachableAgentIsRetriedOnlyWithAnExplicitWait"),
+	},
 	{"overload_test.go", nil, inEveryClient("TestReleaseIsRepeatedAtTheConnectionLimit")},
-	{"asyncio_test.go", nil, []string{"TestCancellationLeavesNoLock/asyncio", "TestLossSwallowsNoCancellation/asyncio"}},
+	{"asyncio_test.go", nil, []string{"TestCancellationLeavesNoLock/asyncio", "TestLockLossDoesNotSuppressTaskCancellation/asyncio"}},
 	{
 		"announce_test.go",
 		inEveryClient("TestWorkersShareAnInstance"),
-		inEveryClient("TestAnnouncementLivesAsLongAsItsProcess",
-			"TestOptionalAnnouncementStartsWithoutAnAgent", "TestOptionalAnnouncementWithARunningAgent"),
+		inEveryClient(
+			"TestAnnouncementLivesAsLongAsItsProcess",
+			"TestOptionalAnnouncementStartsWithoutAnAgent",
+			"TestOptionalAnnouncementRegistersIfTheAgentIsRunning",
+		),
 	},
-	{"lead_test.go", inEveryClient("TestLeaderCampaignsAgain"), inEveryClient("TestLeaderOutlastsOutages", "TestLeadExcludesElect")},
-	{"restart_test.go", nil, inEveryClient("TestCallsRideOutARestart", "TestOnlySafeCallsAreRepeated", "TestWatchSettlesAfterARestart")},
+	{
+		"lead_test.go",
+		inEveryClient("TestLeaderCampaignsAgainAfterAFailureOrLockLoss"),
+		inEveryClient("TestLeaderOutlastsOutages", "TestClientLeadAndPeerElectAreMutuallyExclusive"),
+	},
+	{
+		"limit_test.go",
+		nil,
+		inEveryClient(
+			"TestHungHolderIsReplacedAfterItsTimeLimit",
+			"TestHungLeaderCampaignsAgainOnlyAfterItReturns",
+			"TestJobThatStopsAtItsTimeLimitReleasesTheLockAtOnce",
+			"TestJobKeepsTheLockByExtendingItsTimeLimit",
+		),
+	},
+	{"report_test.go", nil, inBothLanguages("TestRecipeReportsEachInstanceOfAHostSeparately", "TestAllInstancesAreOfferedIfAllFail")},
+	{"period_test.go", nil, inBothLanguages("TestPeriodicRecipeRunsOnceAcrossARedisRestart")},
+	{
+		"restart_test.go",
+		nil,
+		inEveryClient("TestCallsSucceedAcrossAnAgentRestart", "TestOnlySafeCallsAreRepeated", "TestWatchReportsNoFalseRemovalsAfterAnAgentRestart"),
+	},
 	{
 		"discovery_test.go",
-		inBothLanguages("TestServices", "TestFollowAcrossARestart"),
-		inBothLanguages("TestTCPWithTokenAndTLS", "TestFindsTheAgent", "TestBadAnswers", "TestSelection"),
+		inBothLanguages("TestClientsRegisterAndDiscoverServices", "TestWatchesContinueAcrossAnAgentRestart"),
+		inBothLanguages(
+			"TestClientsConnectOverTCPWithTokenAndTLS",
+			"TestClientsFindTheAgentsUnixSocket",
+			"TestClientsRejectMalformedResponses",
+			"TestClientsPickOnlyEligibleInstancesByPolicy",
+		),
 	},
 	{
 		"lock_test.go",
-		append(inBothLanguages("TestQueue", "TestSemaphore", "TestForcedRelease", "TestOncePerPeriod"), "TestForkedChild/python"),
-		inBothLanguages("TestHungAgent", "TestRedisAway", "TestAgentRestarts", "TestAbandonedLockStaysUntilTheExit", "TestPausedHolder"),
+		append(
+			inBothLanguages(
+				"TestWaitersLeaveTheQueueOnTimeoutInterruptOrGrant",
+				"TestSemaphoreQueuesHoldersBeyondItsSlots",
+				"TestHolderReportsLossAfterAForcedRelease",
+				"TestJobRunsOncePerPeriodAcrossAnAgentRestart",
+			),
+			"TestForkedChildNeitherHoldsNorReleasesTheParentsLock/python",
+		),
+		inBothLanguages(
+			"TestHolderReportsLossBeforeExpiryIfTheAgentHangs",
+			"TestRedisOutageFailsNewLocksAndExpiresOnlyShortLeases",
+			"TestHolderAndWaiterSurviveAgentRestarts",
+			"TestUnreferencedLockStaysHeldUntilTheProcessExits",
+			"TestPausedHolderReportsLossWhenItResumes",
+		),
 	},
 }
 

@@ -24,24 +24,37 @@ var blackBoxFiles = regexp.MustCompile(`^(lock|elect|watch|terminal|session|even
 
 // inProcessTests are the tests in blackBoxFiles that never start the binary.
 var inProcessTests = []string{
-	"TestKilledOverHTTP", "TestLeaseEndsWithItsProcess", "TestLockRenewedWhileItStarts", "TestTakenByForceOverHTTP",
+	"TestKilledHTTPClientLosesItsLock", "TestLeaseEndsWithItsProcess", "TestHTTPClientStopsItsJobAfterAForcedRelease",
 }
 
 // upgradeTests are the tests that build an earlier release from git history. They cannot run here,
 // because our copy of the last release's source has no git history.
 var upgradeTests = []string{
-	"TestHoldsOfTheLastReleaseAreResumed", "TestLastReleaseReadsAndKeepsADeadline",
-	"TestV050ReadsAndKeepsADeadline", "TestV060ReadsAndKeepsADeadline",
+	"TestLocksStayHeldWhenTheAgentIsUpgraded", "TestLastReleaseReadsAndKeepsADeadline",
+	"TestV050ReadsAndKeepsADeadline", "TestV060ReadsAndKeepsADeadline", "TestV070ReadsAndKeepsADeadline",
 }
 
 // ciTests run in the ci tier, along with all the scripts. The other tests run only in the full
 // tier. ciTests are short, and cover each command once with Redis and once with the release's
 // agent.
 var ciTests = []string{
-	"TestLockCommandSees", "TestLockEndsAsCommandEnds", "TestLockTakenByForce", "TestCommandRunsAsUnderFlock",
-	"TestLockWithoutThePassword", "TestResumedLockTakenByForce", "TestSlots",
-	"TestElectOneAfterTheOther", "TestElectShards", "TestElectUsage", "TestOnHUP", "TestHUPRestartKeepsTheLeader",
-	"TestWatchOnce", "TestWatchFollows", "TestWatchEvents", "TestWatchOneHostAtATime", "TestEventWait",
+	"TestLockPassesStdinArgumentsAndEnvironmentToCommand",
+	"TestLockExitsWithTheCommandsExitStatus",
+	"TestLockStopsCommandAfterAForcedRelease",
+	"TestCommandBehavesTheSameUnderPeerAndFlock",
+	"TestLockFallsBackToTheAgentWithoutTheRedisPassword",
+	"TestHolderNoticesForcedReleaseAfterAnAgentRestart",
+	"TestDirectAndAgentLocksShareOneSlotLimitAndQueue",
+	"TestElectRunsCandidatesOneAtATime",
+	"TestElectRebalancesShardsWithOneWorkerPerShard",
+	"TestElectRejectsInvalidFlags",
+	"TestOnHUPFlagSelectsHowElectHandlesSIGHUP",
+	"TestHUPRestartKeepsTheLeader",
+	"TestWatchOnceExitsWithTheCommandsStatus",
+	"TestWatchRunsCommandWhenInstancesChange",
+	"TestWatchRunsCommandForEachEventAndRetriesFailures",
+	"TestWatchesThatShareALockRunOneAtATime",
+	"TestEventWaitReportsHandlerOutputAndExitStatus",
 }
 
 // patches fix flaky tests in the release. The failures are intermittent, so a patch, unlike an

@@ -51,6 +51,7 @@ func recordDataDir(t *testing.T, p peer, release string) {
 	recordVersion2(t, a, dir)
 	recordVersion3(a)
 	recordReservedID(a)
+	awaitRotationFile(t, dir)
 	a.ask(`PATCH /v1/tags {"set":{"rack":"r2","role":"db"},"unset":["old"]}`)
 	a.ask(`PUT /v1/drain {"draining":true,"reason":"new kernel"}`)
 	p.must(t, a.env, "keyring", "rotate")
@@ -115,6 +116,17 @@ const (
 func recordReservedID(a *agent) {
 	if a.ask(announceDrained).status == 200 {
 		a.await(`PUT /v1/services/cart-88/drain {"draining":true,"reason":"bad disk"}`)
+	}
+}
+
+// awaitRotationFile waits until an agent (v0.9.0 or later) has stored that web is in rotation. The
+// file matters only for seconds after a start, so the tests of agent/internal/recent read it.
+func awaitRotationFile(t *testing.T, dir string) {
+	if !eventually(func() bool {
+		rotation, _ := os.ReadFile(filepath.Join(dir, "data", "rotation.json"))
+		return strings.Contains(string(rotation), "service_tag=v1")
+	}) {
+		t.Fatal("rotation.json lacks the tags of web")
 	}
 }
 
@@ -194,6 +206,7 @@ func recordRedis(t *testing.T, p peer, release string) {
 	if a.ask("GET /v1/history").status == 200 { // since v0.4.0
 		recordRuns(t, p, a, env)
 	}
+	recordHostPID(t, p, a)
 
 	ctx := t.Context()
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
@@ -224,6 +237,15 @@ func recordRedis(t *testing.T, p peer, release string) {
 		t.Fatal(err)
 	}
 	writeFile(t, filepath.Join(release, "redis.json"), string(text)+"\n")
+}
+
+// recordHostPID holds a lock from another pid namespace, which needs root. In version 2 of the lock
+// keys (v0.9.0), such a holder has a host_pid.
+func recordHostPID(t *testing.T, p peer, a *agent) {
+	peer("unshare").spawn(t, a.env, "--pid", "--fork", "--kill-child", "--mount-proc", string(p), "lock", "--ttl", "5m", "contained", "--", "sleep", "600")
+	if !eventually(func() bool { return at(a.ask("GET /v1/locks/contained").json, "holder", "host_pid") != nil }) {
+		t.Fatal("the holder in a pid namespace has no host_pid")
+	}
 }
 
 // recordRuns adds a failed job, a shard that yielded and a running leader to the history, which
@@ -309,7 +331,7 @@ func describeStored(t *testing.T, p peer, release string) facts {
 	f.addHistory(a)
 	for _, lock := range list(at(a.await("GET /v1/locks").json, "locks")) {
 		subject := fmt.Sprint("lock ", at(lock, "name"))
-		f.addValues(subject, lock, "fence", "ttl_ms", "holder.node", "holder.pid", "holder.command", "holder.since")
+		f.addValues(subject, lock, "fence", "ttl_ms", "holder.node", "holder.pid", "holder.host_pid", "holder.command", "holder.since")
 		for _, holder := range list(at(lock, "holders")) {
 			f.addValues(fmt.Sprint(subject, " holder ", at(holder, "pid")), holder, "node", "command", "fence", "since")
 		}

@@ -3,6 +3,7 @@ package recent_test
 import (
 	"context"
 	"fmt"
+	"path/filepath"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -170,5 +171,23 @@ func TestHungDiskBarelyDelaysStop(t *testing.T) {
 			t.Errorf("Stop took %v, want 250ms", took)
 		}
 		time.Sleep(time.Hour)
+	})
+}
+
+func TestFilesOfReleasesAreRead(t *testing.T) {
+	paths, _ := filepath.Glob("../../../testcluster/compat/testdata/*/agent/data/rotation.json")
+	if len(paths) == 0 {
+		t.Fatal("found no release's rotation.json")
+	}
+	synctest.Test(t, func(t *testing.T) { // so that a slow disk causes no timeout
+		for _, path := range paths {
+			tracker := recent.Open(recent.Config{DataDir: filepath.Dir(path), Logger: hclog.NewNullLogger()})
+			for tag, want := range map[string]bool{"v1": true, "canary": false} {
+				q := api.NextQuery{Service: "web", ServiceTags: []string{tag}, Tags: map[string]string{"role": "web"}}
+				if got := tracker.MayReturn(q); got != want {
+					t.Errorf("%s: MayReturn(web with the tag %s) = %v, want %v", path, tag, got, want)
+				}
+			}
+		}
 	})
 }

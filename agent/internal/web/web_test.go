@@ -559,3 +559,12 @@ func TestColourSchemesHaveEnoughContrast(t *testing.T) {
 		}
 	}
 }
+
+func TestVersionsAreSortedByNumber(t *testing.T) {
+	s := web.Snapshot{}
+	s.Query.Sort = "version"
+	s.Members.Members = []api.Member{{Name: "a", Version: "v0.10.0"}, {Name: "b", Version: "v0.9.0"}}
+	if got := web.NewView(s).Members.Rows[0].Version; got != "v0.9.0" {
+		t.Errorf("first version = %s, want v0.9.0", got)
+	}
+}

@@ -90,3 +90,11 @@ new PeerError(text, text, text, { cause: text });
 // v0.8.0
 
 agent.announce(text, count, { required: flag }) satisfies Promise<types.Announcement>;
+
+// v0.9.0
+
+agent.report(await agent.next(), { ok: flag }) satisfies Promise<void>;
+agent.report(await agent.next(), { ok: flag, latency: count });
+({ atMost: count }) satisfies types.LockOptions;
+({ atMost: count }) satisfies types.LeadOptions;
+acquired.extend();

@@ -134,3 +134,18 @@ async def hold_async(
 
 async def announce_optionally(required: bool) -> tuple[Announcement, AsyncAnnouncement]:
     return Agent().announce("web", 80, required=required), await AsyncAgent().announce("web", 80, required=required)
+
+
+# v0.9.0
+
+
+async def report_outcome(peer: Peer, ok: bool, latency: float | None) -> None:
+    Agent().report(peer, ok=ok, latency=latency)
+    await AsyncAgent().report(peer, ok=ok, latency=latency)
+
+
+async def limit_time(at_most: float | None, work: Callable[[AsyncLock], Awaitable[object]]) -> None:
+    Agent().lock("report", at_most=at_most).extend()
+    Agent().lead("report", Lock.extend, at_most=at_most)
+    AsyncAgent().lock("report", at_most=at_most).extend()
+    await AsyncAgent().lead("report", work, at_most=at_most)
