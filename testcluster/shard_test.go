@@ -18,6 +18,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/shard"
+	"github.com/peerhq/peer/internal/elector/rules"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
 	"github.com/peerhq/peer/testcluster/slow"
@@ -25,6 +26,10 @@ import (
 )
 
 const shardTTL = 3 * time.Second
+
+// balancedAfterStart is the time limit for candidates that start together. A shard that has bounced
+// between them moves within a second after the delay, and awaitBalanced then watches it for 300 ms.
+const balancedAfterStart = rules.FirstYieldDelay + 2*time.Second
 
 // shardCluster runs candidates for the shards of "work", and records the owners of each shard.
 type shardCluster struct {
@@ -171,7 +176,7 @@ func TestFewShardsMoveWhenCandidatesChange(t *testing.T) {
 				share := (size.shards + size.hosts - 1) / size.hosts
 				rest := testcluster.Without(nodes, last)
 				f.startCandidates(rest...)
-				f.awaitBalanced(time.Now(), rest, 5*time.Second)
+				f.awaitBalanced(time.Now(), rest, balancedAfterStart)
 				for _, step := range []struct {
 					what  string
 					do    func()
@@ -215,7 +220,7 @@ func TestShardsScaleLinearly(t *testing.T) {
 		testcluster.Virtual(t, func(w *World) {
 			f, nodes := newShardCluster(w, shards, 3)
 			f.startCandidates(nodes[:2]...)
-			f.awaitBalanced(time.Now(), nodes[:2], 5*time.Second)
+			f.awaitBalanced(time.Now(), nodes[:2], balancedAfterStart)
 			start := time.Now()
 			f.startCandidates(nodes[2])
 			f.awaitBalanced(start, nodes, 5*time.Second)
@@ -245,7 +250,7 @@ func TestShardsStayOnAFlappingHost(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		f, nodes := newShardCluster(w, 8, 4)
 		f.startCandidates(nodes...)
-		f.awaitBalanced(time.Now(), nodes, 5*time.Second)
+		f.awaitBalanced(time.Now(), nodes, balancedAfterStart)
 		start := time.Now()
 		for range 3 {
 			w.Cut(nodes[:1], nodes[1:])
@@ -335,7 +340,7 @@ func TestShardsFailOverWhenTheyHang(t *testing.T) {
 			}
 		}
 		f.startCandidates(nodes...)
-		f.awaitBalanced(time.Now(), nodes, 2*time.Second)
+		f.awaitBalanced(time.Now(), nodes, balancedAfterStart)
 		last := func(i int) holdSpan {
 			f.mu.Lock()
 			defer f.mu.Unlock()

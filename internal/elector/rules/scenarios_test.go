@@ -2,6 +2,7 @@ package rules
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -93,6 +94,43 @@ func TestAgentRestartMovesNoWorkers(t *testing.T) {
 		w.run(time.Minute)
 		if slices.Contains(before, nil) || !slices.Equal(workers(w), before) || w.checker.violation != nil {
 			t.Fatalf("seed %d, %+v: want no worker moved and no violation (got violation %v):\n%s", seed, s, w.checker.violation, w.formatTrace(None, 40))
+		}
+	}
+}
+
+// startTogether returns three hosts whose candidates for 12 shards start at the same instant.
+func startTogether(seed uint64) *world {
+	w := newWorld(scenario{hostCount: 3, shards: 12, announced: true, fastMoves: true}, rand.New(rand.NewPCG(seed, 0)), 0)
+	for _, h := range w.allHosts {
+		w.serial += w.rng.IntN(1000) // varies the candidate's ID, on which the assignment depends
+		w.startProcess(h)
+	}
+	return w
+}
+
+// spread returns the numbers of workers on the hosts that have any, in ascending order.
+func (w *world) spread() []int {
+	counts := map[*host]int{}
+	for _, s := range w.checker.shards {
+		if s.worker != nil {
+			counts[s.worker.process.host]++
+		}
+	}
+	return slices.Sorted(maps.Values(counts))
+}
+
+// With this seed, a candidate yields one shard three times before the views agree, and gets it back
+// each time. The shard keeps running there, and moves at the first read of its queue after the delay.
+func TestShardThatBouncesAtStartMovesAfterTheYieldDelay(t *testing.T) {
+	w := startTogether(1224)
+	for _, step := range []struct {
+		wait time.Duration
+		want []int
+	}{{FirstYieldDelay, []int{3, 4, 5}}, {queuePollBackoff.Max, []int{4, 4, 4}}} {
+		w.run(step.wait)
+		if got := w.spread(); !slices.Equal(got, step.want) || w.checker.violation != nil {
+			t.Fatalf("workers per host after %v = %v, want %v and no violation (got violation %v):\n%s",
+				w.now.Sub(simEpoch), got, step.want, w.checker.violation, w.formatTrace(None, 40))
 		}
 	}
 }

@@ -81,6 +81,9 @@ func (w *world) startProcess(h *host) {
 		Priority: h.priority, YieldInterval: 20 * ms, Random: w.rng.Float64,
 	}, view)
 	p.machine.disabled = w.disabled
+	if w.fastMoves {
+		p.machine.cfg.YieldInterval = 0
+	}
 	if p.machine.CheckShardCount() != nil {
 		p.exit()
 		return
@@ -103,8 +106,21 @@ func (p *process) after(d time.Duration, event func()) {
 	})
 }
 
-func (p *process) roundTrip() time.Duration { return p.w.randomDuration(ms, 4*ms) }
-func (p *process) reachesRedis() bool       { return !p.dead && !p.host.noRedis }
+func (p *process) roundTrip() time.Duration {
+	if p.w.fastMoves {
+		return p.w.randomDuration(ms/10, ms)
+	}
+	return p.w.randomDuration(ms, 4*ms)
+}
+
+func (p *process) stopTime() time.Duration {
+	if p.w.fastMoves {
+		return 0
+	}
+	return p.w.randomDuration(ms, p.w.slowStop+ms)
+}
+
+func (p *process) reachesRedis() bool { return !p.dead && !p.host.noRedis }
 
 func (p *process) step() {
 	w := p.w
@@ -168,7 +184,7 @@ func (p *process) apply(a Action) {
 	case Stop:
 		k := p.workers[a.Shard]
 		p.w.checker.onWorkerStopped(k, a.Text)
-		k.stop(p.w.randomDuration(ms, p.w.slowStop+ms), Stopped)
+		k.stop(p.stopTime(), Stopped)
 	case Release:
 		p.release(a.Shard)
 	case Notify:
@@ -233,11 +249,24 @@ func (p *process) acquire(shard int) {
 	p.locks[shard] = l
 	p.w.log(p.host.name, shard, "waits")
 	if p.reachesRedis() {
-		p.w.redis.enqueue(l)
+		p.joinQueue(l)
 		return
 	}
 	l.lost = true
 	p.after(p.w.randomDuration(ms, 2*time.Second), func() { p.leaseLost(l) })
+}
+
+// joinQueue adds l to its lock's queue. With fastMoves, a holder's read of the queue can overtake it.
+func (p *process) joinQueue(l *lease) {
+	if !p.w.fastMoves {
+		p.w.redis.enqueue(l)
+		return
+	}
+	p.after(p.roundTrip(), func() {
+		if p.locks[l.shard] == l {
+			p.w.redis.enqueue(l)
+		}
+	})
 }
 
 // endWait removes the process from a shard's queue, unless it already holds the lock.

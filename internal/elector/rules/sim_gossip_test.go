@@ -118,9 +118,20 @@ func (w *world) publish(h *host) {
 	w.scheduleViewRead(h)
 	for _, other := range w.allHosts {
 		if other != h && canGossip(h, other) {
-			w.after(w.randomDuration(2*ms, 150*ms), func() { w.send(h, other, r) })
+			w.after(w.gossipDelay(), func() { w.send(h, other, r) })
 		}
 	}
+}
+
+// gossipDelay returns how long a record that is published now takes to reach another host.
+func (w *world) gossipDelay() time.Duration {
+	if !w.fastMoves {
+		return w.randomDuration(2*ms, 150*ms)
+	}
+	// An agent sends changes in batches, and pauses between the views that it gives a candidate.
+	const batchInterval, viewInterval = 20 * ms, 10 * ms
+	nextBatch := w.now.Add(batchInterval - 1).Truncate(batchInterval)
+	return nextBatch.Sub(w.now) + viewInterval
 }
 
 func (w *world) send(from, to *host, r gossipRecord) {

@@ -34,6 +34,9 @@ type scenario struct {
 	oldAgents  int   // the number of hosts with an agent of v0.3.0
 	noPosts    bool  // the candidates have no Publisher
 	slowStop   time.Duration
+	// fastMoves lets a shard move several times within one round of gossip: Redis is close, workers
+	// stop at once, and yields are not spaced, as in package shard.
+	fastMoves bool
 }
 
 // A world is the state of one simulation run.

@@ -18,6 +18,9 @@ const (
 	// release a lock voluntarily for a waiting candidate. A change of any candidate's eligibility
 	// resets the count.
 	undampedYields = 3
+	// FirstYieldDelay is how long a shard stays after undampedYields. Candidates that start together
+	// can use those up before their views agree, which delays an even spread by this time.
+	FirstYieldDelay = 5 * time.Second
 )
 
 var (
@@ -31,7 +34,7 @@ var (
 	// yieldBackoff slows down two candidates that each consider the other the better one. This
 	// happens only while their views differ, for example when one runs v0.3.0 and has lost its
 	// agent.
-	yieldBackoff = retry.Backoff{First: 5 * time.Second, Max: 5 * time.Minute}
+	yieldBackoff = retry.Backoff{First: FirstYieldDelay, Max: 5 * time.Minute}
 )
 
 // needsRoster reports whether a read of a shard's queue should also read the roster, the list in
