@@ -58,7 +58,7 @@ var (
 	}
 	peerShort = registration{
 		method: "PUT", path: "/v1/services/$service",
-		body: `{"port":$port,"check":{"http":"http://127.0.0.1:$port/","interval_ms":2000,"timeout_ms":5000}}`,
+		body: `{"port":$port,"check":{"http":"http://127.0.0.1:$port/","interval_ms":2000,"timeout_ms":5000,"fall":1}}`,
 	}
 	consulDefault = registration{
 		consul: true, method: "PUT", path: "/v1/agent/service/register",
@@ -76,7 +76,7 @@ var rows = []row{
 	{"consul", "killed: Consul, HTTP check every 10 s", syscall.SIGKILL, consulDefault},
 	{"frozen", "frozen: peer, default HTTP check", syscall.SIGSTOP, peerDefault},
 	{"frozen-consul", "frozen: Consul, HTTP check every 10 s", syscall.SIGSTOP, consulDefault},
-	{"frozen-2s", "frozen: peer, interval 2 s, timeout 5 s", syscall.SIGSTOP, peerShort},
+	{"frozen-2s", "frozen: peer, interval 2 s, timeout 5 s, fall 1", syscall.SIGSTOP, peerShort},
 	{"frozen-2s-consul", "frozen: Consul, interval 2 s, timeout 5 s", syscall.SIGSTOP, consulShort},
 }
 
