@@ -23,7 +23,7 @@ func TestProxiesAvoidAClosedPort(t *testing.T) {
 	slow.Full(t)
 	testcluster.Namespaces(t, func(w *World) {
 		s := startWebSite(w, "[ ! -e traefik.yaml ] || sed -i 's/# strictChecks/strictChecks/' traefik.yaml")
-		registerWebWithRareProbes(w, s.victim.node, traefikFlags(w)...)
+		registerWebWithRareProbes(w, s.victim.node)
 		iptables := func(args string) string {
 			out, err := exec.Command("ip", strings.Fields("netns exec "+s.victim.namespace+" iptables -w "+args)...).Output()
 			noError(w, err)
@@ -139,9 +139,9 @@ func workerOf(n *Node) (string, error) {
 
 // registerWebWithRareProbes waits for the first probe to pass. The next one is an hour away, so only
 // the port watch can change the instance's health.
-func registerWebWithRareProbes(w *World, n *Node, flags ...string) {
+func registerWebWithRareProbes(w *World, n *Node) {
 	args := []string{"services", "register", "web", "--port", "8080", "--check", "http://127.0.0.1:8080/", "--interval", "1h"}
-	if _, stderr, code := n.Run(append(args, flags...)...); code != 0 {
+	if _, stderr, code := n.Run(args...); code != 0 {
 		w.Fatal(stderr)
 	}
 	awaitWebHealth(w, n, api.HealthPassing)

@@ -125,16 +125,10 @@ func startWebApp(w *World, n *Node) *webApp {
 // register registers the instance with the command that the proxy examples recommend.
 func (a *webApp) register(flags ...string) {
 	command := findRecipe(a.w, "../cmd/peer/examples/nginx/README.md", `services register web .*`)
-	args := append(strings.Fields(command), traefikFlags(a.w)...)
-	if _, stderr, code := a.node.Run(append(args, flags...)...); code != 0 {
+	args := append(strings.Fields(command), flags...)
+	if _, stderr, code := a.node.Run(args...); code != 0 {
 		a.w.Fatal(stderr)
 	}
-}
-
-// traefikFlags returns the flags that select Traefik's balancing strategy. Traefik drops a service
-// unless all its instances agree on the strategy.
-func traefikFlags(w *World) []string {
-	return strings.Fields(findRecipe(w, "../cmd/peer/examples/traefik/README.md", ` --tag \S+p2c`))
 }
 
 func (a *webApp) serve(addr string, server *http.Server) {

@@ -14,7 +14,7 @@ import (
 func TestDetectionTimeMatchesManual(t *testing.T) {
 	const url = "http://127.0.0.1:8080/"
 	defaults := checks.Spec{HTTP: url}
-	short := checks.Spec{HTTP: url, Interval: 2 * time.Second, Timeout: 5 * time.Second}
+	short := checks.Spec{HTTP: url, Interval: 5 * time.Second}
 	frozen := func(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 	failing := respondWith("HTTP/1.1 500 Internal Server Error\r\nContent-Length: 0\r\n\r\n")
 	for _, tt := range []struct {
@@ -25,10 +25,10 @@ func TestDetectionTimeMatchesManual(t *testing.T) {
 		jitter time.Duration // 10% of each interval
 	}{
 		{"frozen, defaults", defaults, frozen, 45 * time.Second, 3 * time.Second},
-		{"frozen, short interval", short, frozen, 21 * time.Second, 600 * time.Millisecond},
+		{"frozen, short interval", short, frozen, 30 * time.Second, 1500 * time.Millisecond},
 		{"frozen, fall 1", checks.Spec{HTTP: url, Fall: 1}, frozen, 15 * time.Second, time.Second},
 		{"status 500, defaults", defaults, failing, 30 * time.Second, 3 * time.Second},
-		{"status 500, short interval", short, failing, 6 * time.Second, 600 * time.Millisecond},
+		{"status 500, short interval", short, failing, 15 * time.Second, 1500 * time.Millisecond},
 		{"status 500, fall 1", checks.Spec{HTTP: url, Fall: 1}, failing, 10 * time.Second, time.Second},
 	} {
 		t.Run(tt.name, func(t *testing.T) {

@@ -328,20 +328,22 @@ func TestExampleHAProxyFindsManyInstances(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	haproxy := requireTool(t, "haproxy")
+	// HAProxy connects to every instance, so they have loopback addresses and ports that this test owns.
+	ports := []uint16{startBackend(t, "a").port, startBackend(t, "b").port}
 	for _, n := range []int{5, 20, 200, 500} {
 		t.Run(strconv.Itoa(n), func(t *testing.T) {
 			at := startAgent(t, "a", func(c *agent.Config) {
 				c.DNS.Addr = "127.0.0.1:0"
 				for i := range n {
 					c.Services = append(c.Services, agent.ServiceConfig{
-						ID: fmt.Sprintf("web-%d", i), Name: "web", Port: uint16(80 + i%2), Addr: fmt.Sprintf("10.1.%d.%d", i/500, 1+i/2%250), // two on each host
+						ID: fmt.Sprintf("web-%d", i), Name: "web", Port: ports[i%2], Addr: fmt.Sprintf("127.1.%d.%d", i/500, 1+i/2%250), // two on each host
 					})
 				}
 			})
 			cfg, ask := haproxyExample(t, at.DNSAddr(), freeAddr(), "server-template web 20", fmt.Sprintf("server-template web %d", n))
 			startTool(t, haproxy, "-db", "-f", cfg)
 			addressed := func() string {
-				servers := regexp.MustCompile(`(?m)^\d+ web \d+ web\d+ (10\.1\.\S+) `).FindAllStringSubmatch(ask("show servers state web"), -1)
+				servers := regexp.MustCompile(`(?m)^\d+ web \d+ web\d+ (127\.1\.\S+) `).FindAllStringSubmatch(ask("show servers state web"), -1)
 				var out []string
 				for _, s := range servers {
 					out = append(out, s[1])
@@ -445,11 +447,11 @@ func TestReloadNginxScriptWritesTheUpstreamList(t *testing.T) {
 	script := copyExample(t, dir, "nginx/reload-nginx")
 	file := filepath.Join(dir, "web.conf")
 	for _, tt := range []struct{ name, instances, want string }{
-		{"a warning beside another", `{"addr":"10.0.0.1","health":"warning"},{"addr":"10.0.0.2","health":""}`, "least_conn 10.0.0.1 backup 10.0.0.2"},
-		{"different weights", `{"addr":"10.0.0.1","weight":1},{"addr":"10.0.0.2","weight":9}`, "10.0.0.1 10.0.0.2"},
-		{"a zone", `{"addr":"fe80::1%eth0"},{"addr":"::2"}`, "least_conn [::2]"},
-		{"only a warning", `{"addr":"10.0.0.1","health":"warning"}`, "least_conn 10.0.0.1"},
-		{"no name resolves", `{"addr":"lost.invalid"}`, "least_conn 10.0.0.1"},
+		{"a warning beside another", `{"addr":"10.0.0.1","health":"warning"},{"addr":"10.0.0.2","health":""}`, "least_conn 10.0.0.1 backup 10.0.0.2 10.0.0.2 backup"},
+		{"different weights", `{"addr":"10.0.0.1","weight":1},{"addr":"10.0.0.2","weight":9}`, "10.0.0.1 10.0.0.1 backup 10.0.0.2 10.0.0.2 backup"},
+		{"a zone", `{"addr":"fe80::1%eth0"},{"addr":"::2"}`, "least_conn [::2] [::2] backup"},
+		{"only a warning", `{"addr":"10.0.0.1","health":"warning"}`, "least_conn 10.0.0.1 10.0.0.1 backup"},
+		{"no name resolves", `{"addr":"lost.invalid"}`, "least_conn 10.0.0.1 10.0.0.1 backup"},
 		{"nobody", ``, "127.0.0.1"},
 	} {
 		cmd := exec.Command(script, file)
