@@ -71,9 +71,10 @@
 //   - Redis restarts from an old snapshot or with no data. Config.QuietAfterStart prevents a second
 //     holder in this case.
 //
-// Fencing works even when the three conditions above are not met. If a resource rejects every token
-// that is lower than one it has already seen, it is safe from a client that has lost the lock
-// without noticing. See [FenceCheckLua] and [FenceCheckSQL].
+// Fencing works even when the three conditions above are not met. The resource must reject every
+// token that is lower than one it has already seen, and a holder must claim the resource with its
+// token before it reads. Without that claim, a former holder can still write between the new
+// holder's read and write, and that update is lost. See [FenceCheckLua] and [FenceCheckSQL].
 //
 // This package does not implement Redlock. That algorithm needs several primaries, provides no
 // fencing token, and also makes assumptions about clocks and restarts.

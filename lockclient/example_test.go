@@ -92,16 +92,33 @@ func Example_fence() {
 		fmt.Println(value, written, err)
 	}
 
+	// A holder claims the resource before it reads, so that no former holder can write afterwards.
+	claimAndRead := func(fence uint64) (string, error) {
+		claimed, err := check.Run(ctx, resource, []string{"{config}:fence", "{config}:fence"}, fence, "").Bool()
+		if err != nil {
+			return "", err
+		}
+		if !claimed {
+			return "", errors.New("a later holder has claimed the resource")
+		}
+		return resource.Get(ctx, "{config}").Result()
+	}
+
 	const stale, current = 1795502696000001, 1795502711000001 // what Fence returned to two holders
 	write(stale, "first")
-	write(current, "second")
+	value, err := claimAndRead(current)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
 	write(stale, "first again") // this holder was paused past its deadline
+	write(current, value+" and second")
 	fmt.Println(resource.Get(ctx, "{config}").Val())
 	// Output:
 	// first true <nil>
-	// second true <nil>
 	// first again false <nil>
-	// second
+	// first and second true <nil>
+	// first and second
 }
 
 // oneClient returns a client of a Redis that only this example uses.

@@ -72,8 +72,8 @@ func (l *Lock) Name() string {
 }
 
 // Fence returns the fencing token of this acquisition, which is greater than the token of any
-// earlier acquisition of this lock. Give it to the protected resource, so that it can reject
-// requests with a smaller one.
+// earlier acquisition of this lock. Give it to the protected resource before you read and with
+// every write, so that the resource can reject requests with a smaller one.
 func (l *Lock) Fence() uint64 {
 	if l == nil {
 		return 0

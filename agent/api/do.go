@@ -16,9 +16,9 @@ import (
 const releaseTimeout = 8 * time.Second
 
 // Do runs f while it holds the lock called name. It waits for the lock, renews it while f runs, and
-// releases it when f returns or panics. f should pass fence, the fencing token, to whatever it
-// writes to. If the lock is still taken after o.Wait, the error is a *Problem of kind KindLockHeld.
-// The lock is not reentrant.
+// releases it when f returns or panics. f should claim its data with fence, the fencing token,
+// before it reads, and check the token with every write (see `peer help locking`). If the lock is
+// still taken after o.Wait, the error is a *Problem of kind KindLockHeld. The lock is not reentrant.
 //
 // Cancelling ctx ends the wait. Once f has started, it cancels f's context, but the lock stays held
 // until f returns.

@@ -48,7 +48,7 @@ type LockRequest struct {
 // The lease is valid for ElapsedMS plus ExpiresInMS from the time just before the client
 // sent the request, by the client's own clock. Until then the lock does not expire, however
 // long the wait or the answer took. It may still be released by force, or lost by Redis: the next
-// renewal reports that, and a resource that checks Fence is safe meanwhile.
+// renewal reports that, and until then only fencing protects your data (see `peer help locking`).
 type Lease struct {
 	Schema      string `json:"schema"`
 	Name        string `json:"name"`

@@ -39,7 +39,7 @@
 //   - The package does not move application state between owners.
 //   - Neither shards nor hosts have weights. A host that runs two candidates gets two shares.
 //   - Owner reports this host's view, which may be stale. To protect a resource from a former
-//     owner, have the resource check the fencing token.
+//     owner, claim it with the fencing token before you read, and check the token with every write.
 //   - Candidates that run v0.3.0, or that use a Locker other than InRedis, compare shard counts
 //     only through gossip. During a network partition, each side may therefore run with a different
 //     count.

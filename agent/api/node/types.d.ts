@@ -115,7 +115,7 @@ export type LeadOptions = Pick<LockOptions, "ttl" | "atMost" | "signal">;
 export type Work<T> = (lock: Lock) => T | PromiseLike<T>;
 
 export interface Lock {
-  /** The fencing token, which rises with every grant. Pass it to whatever the work writes to. */
+  /** The fencing token, which rises with every grant. Claim your data with it before you read or write. */
   readonly fence: bigint;
   /** Whether the work may go on. It reads the clock, so it is right even after the event loop was blocked. */
   readonly held: boolean;

@@ -18,7 +18,7 @@ class AsyncLock:
     name: str
 
     fence: int
-    """The fencing token, which rises with every grant. Pass it to whatever your code writes to."""
+    """The fencing token, which rises with every grant. Claim your data with it before you read or write."""
 
     lost: asyncio.Event
     """Set when the lock is lost. Under `lead`, it is also set before the lock is released."""

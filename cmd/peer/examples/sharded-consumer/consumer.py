@@ -18,11 +18,11 @@ from types import FrameType
 
 SCHEMA = """
 CREATE TABLE IF NOT EXISTS messages (
-    id INTEGER PRIMARY KEY AUTOINCREMENT, key_hash INTEGER NOT NULL, body TEXT NOT NULL);
+    id INTEGER PRIMARY KEY AUTOINCREMENT, key_hash BIGINT NOT NULL, body TEXT NOT NULL);
 CREATE TABLE IF NOT EXISTS cursors (
-    shard INTEGER PRIMARY KEY, shards INTEGER NOT NULL, fence INTEGER NOT NULL, position INTEGER NOT NULL);
+    shard INTEGER PRIMARY KEY, shards INTEGER NOT NULL, fence BIGINT NOT NULL, position BIGINT NOT NULL);
 CREATE TABLE IF NOT EXISTS results (
-    message INTEGER NOT NULL, shard INTEGER NOT NULL, fence INTEGER NOT NULL, result TEXT NOT NULL);
+    message BIGINT NOT NULL, shard INTEGER NOT NULL, fence BIGINT NOT NULL, result TEXT NOT NULL);
 """
 POLL_SECONDS = 0.1
 BUSY_SECONDS = 30  # SQLite has one writer at a time
@@ -69,16 +69,15 @@ def claim(db: sqlite3.Connection, term: Term) -> int:
     fence is accepted, because peer restarts a worker under the same lock.
     """
     with transaction(db):
+        db.execute("INSERT OR IGNORE INTO cursors VALUES (?, ?, 0, 0)", (term.shard, term.shards))
+        db.execute("UPDATE cursors SET fence = ? WHERE shard = ? AND fence < ?", (term.fence, term.shard, term.fence))
         other = db.execute("SELECT shards FROM cursors WHERE shards != ?", (term.shards,)).fetchone()
         if other:
             sys.exit(f"the cursors are for {other[0]} shards, not {term.shards}: use --shards {other[0]}")
-        db.execute("INSERT OR IGNORE INTO cursors VALUES (?, ?, 0, 0)", (term.shard, term.shards))
-        raised = db.execute(
-            "UPDATE cursors SET fence = ? WHERE shard = ? AND fence <= ?", (term.fence, term.shard, term.fence)
-        )
-        if raised.rowcount == 0:
+        fence, position = db.execute("SELECT fence, position FROM cursors WHERE shard = ?", (term.shard,)).fetchone()
+        if fence != term.fence:
             raise Fenced
-        return int(db.execute("SELECT position FROM cursors WHERE shard = ?", (term.shard,)).fetchone()[0])
+        return int(position)
 
 
 def commit(db: sqlite3.Connection, term: Term, message: int, result: str) -> None:

@@ -27,8 +27,8 @@ func unlockCommand() *cmdline.Command {
 Takes the lock NAME away from its holder and gives it to the next waiter. The holder is
 notified immediately and stops its COMMAND. However, the old and new COMMAND may overlap for
 half a second, or for up to --ttl if the holder is stopped or cannot reach Redis. A resource
-that checks the fencing token rejects the old holder. A semaphore or a shared lock is taken
-from all its holders.
+rejects the old holder only once the next one has claimed it with its fencing token. A
+semaphore or a shared lock is taken from all its holders.
 
 You do not need this after a crash: the lock of a dead process expires by itself.
 
