@@ -90,6 +90,18 @@ func TestHTTPManualPageMatchesRealResponses(t *testing.T) {
 	testenv.Eventually(t, "closing the hold releases the lock", func() bool { return inspect(t, hostB, "report").Holder == nil })
 }
 
+// A script that ignored a 409 would run its job without the lock.
+func TestCurlCommandsInTheManualFailOnHTTPErrors(t *testing.T) {
+	t.Parallel()
+	withoutFail := regexp.MustCompile(`(?m)^ {4,}(\$ )?curl ([^-]|-[^f]).*`)
+	for _, topic := range manual.Topics {
+		page, _ := manual.Page(topic)
+		for _, line := range withoutFail.FindAllString(page, -1) {
+			t.Errorf("%s.md: want -f as curl's first option: %s", topic, line)
+		}
+	}
+}
+
 // checkShownAnswer runs command, passes each output line to onLine, and compares the output with
 // answer. It kills the command when it reaches a ^C line in answer.
 func checkShownAnswer(t *testing.T, command, answer string, onLine func(string)) {

@@ -47,7 +47,7 @@ With -o json it prints the body of GET /v1/next, unchanged.`,
 			# the next two, but not this host
 			peer next --exclude "$(hostname)" --count 2
 			# ask a healthy web server
-			curl "http://$(peer next web)/"
+			curl -f "http://$(peer next web)/"
 			# only instances that were registered with --tag canary
 			peer next --service-tag canary web
 			# which instance owns this customer's shard?
