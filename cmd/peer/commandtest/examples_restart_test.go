@@ -38,6 +38,7 @@ func TestRollingRestartStopsAtACrashingVersion(t *testing.T) {
 	t.Cleanup(newVersion.Close)
 	restarted := newLineLog(t)
 	restart := putFile(t, t.TempDir(), "restart", "echo $1 >>"+restarted.path)
+	helpExample := findLines(t, "testdata/help/peer-watch.txt", ` +peer watch (--event restart-web .* -- \./.*)`)[0]
 	var seeds []string
 	sockets := map[string]string{}
 	for _, name := range []string{"a", "b"} {
@@ -47,7 +48,8 @@ func TestRollingRestartStopsAtACrashingVersion(t *testing.T) {
 		})
 		seeds = []string{host.GossipAddr()}
 		sockets[name] = "PEER_HTTP_ADDR=unix://" + host.Socket()
-		w := peerWatch(t, host, r, "--event", "restart-web", "--lock", "restart-web", "--", "../examples/rolling-restart/restart-web")
+		w := peerWatch(t, host, r, strings.Fields(helpExample)...)
+		w.Dir = "../examples/rolling-restart"
 		w.Env = append(w.Env, sockets[name], "PAUSE=0", "MIN_HEALTHY=2", "RESTART=sh "+restart+" "+name, "HEALTH="+newVersion.URL)
 		w.start()
 		awaitSubscriber(t, host)

@@ -23,6 +23,7 @@ spec:
       containers:
         - name: worker
           image: app
+          # A worker is killed if it is still running --stop-timeout after SIGTERM. The default is 5s.
           command: [peer, elect, --shards=6, --stop-timeout=20s, --prefix-output, mail, --, work]
           # It passes on a standby, and fails while trouble of this pod keeps it from working.
           readinessProbe:

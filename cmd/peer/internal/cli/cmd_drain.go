@@ -41,6 +41,8 @@ leaders or jobs that hold a lock; the command only lists their locks.`,
 			peer drain --reason 'new kernel' --wait 10s && reboot
 			# reboot only after this host's leaders and shards have stopped
 			peer drain --until-stopped --wait 5m && reboot
+			# once the host is back, and before you drain the next one
+			peer undrain
 			# drain one service while it restarts
 			peer drain --service web --wait 5s && systemctl restart web && peer undrain --service web`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Timeout, exit.Refused},

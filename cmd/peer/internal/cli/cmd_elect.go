@@ -45,8 +45,8 @@ environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K
 --service, PEER_PORT is the shard's port. A shard's COMMAND is restarted whenever it exits.
 --shards and --service imply --yield-on-drain, and all three need an agent on this host.`,
 		Examples: `
-			# one scheduler among all hosts, forever
-			peer elect --restart scheduler -- /usr/local/bin/scheduler
+			# one scheduler among all hosts; in a handover it has 30s to stop, instead of 5s
+			peer elect --restart --stop-timeout 30s scheduler -- /usr/local/bin/scheduler
 			# show the leader and the standbys
 			peer locks -o wide scheduler
 			# DNS and peer next point to the leader

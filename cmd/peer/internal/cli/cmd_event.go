@@ -34,8 +34,8 @@ send their output. The command returns after the last response, or after DURATIO
 latest; unfinished handlers keep running. The exit code is 0 only if every member reported
 0. If no member has the tags, nothing is sent.`,
 		Examples: `
-			# on every host
-			peer watch --event deploy -- sh -c 'deploy "$(cat)"'
+			# on every host; the manual has a script that stops a bad release at the first host
+			peer watch --event deploy --attempts 3 --lock deploy --ttl 5m -- ./deploy
 			# on one of them
 			peer event deploy v2.1
 			peer event --tag role=web reload

@@ -37,7 +37,9 @@ the watch.`,
 			# rebuild a cache after each change, one host at a time; this needs Redis
 			peer watch --lock cache --splay 5s web -- ./rebuild-cache
 			# restart the whole fleet, one host at a time, with: peer event restart-web
-			peer watch --event restart-web --lock restart-web -- systemctl restart web
+			# The next host starts when the script exits, even if it failed, so the script must wait
+			# until web is healthy. Copy it from cmd/peer/examples/rolling-restart.
+			peer watch --event restart-web --lock restart-web -- ./restart-web
 			# what would COMMAND get?
 			peer watch --once web -- cat
 			# keep a file of addresses up to date
