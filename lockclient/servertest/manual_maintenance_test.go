@@ -8,7 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os/exec"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -41,7 +40,7 @@ func TestPlannedSentinelFailoverFailsNoCall(t *testing.T) {
 		addrs = append(addrs, s.Addr)
 	}
 	failed := lockDuring(t, "redis+sentinel://"+strings.Join(addrs, ",")+"/main", lockclient.DefaultTTL, func() {
-		maintain(t, sentinelSteps, p.primary, "26379", portOf(p.sentinel), "mymaster", "main")
+		wantSwitch(t, p.primary, sentinelScript(t, p.sentinel))
 		wantRoles(t, p.replica, p.primary)
 	})
 	wantNoFailedCall(t, failed)
@@ -56,17 +55,77 @@ func TestPlannedSentinelFailoverResumesWritesIfRefused(t *testing.T) {
 	slow.Full(t)
 	primary := locktest.StartRedis(t)
 	primary.Need("6.2")
-	const hour = "3600000" // so that the pause cannot end by itself
-	maintain(t, sentinelSteps, primary, "26379", portOf(startSentinel(t, primary)), "mymaster", "main", "30000", hour)
+	wantFailure(t, primary, withEndlessPause(sentinelScript(t, startSentinel(t, primary))), "Failover refused")
 	primary.Do("SET", "written", "yes")
+}
+
+// The replica cannot be promoted. Whether Sentinel or the script gives up first, the pause must end.
+func TestPlannedSentinelFailoverResumesWritesIfStuck(t *testing.T) {
+	slow.Full(t)
+	for reason, failoverTimeout := range map[string]int{"Sentinel aborted": 3000, "Timed out": 180000} {
+		t.Run(reason, func(t *testing.T) {
+			t.Parallel()
+			p := startFailoverSet(t)
+			p.primary.Need("6.2")
+			p.sentinel.Do("SENTINEL", "SET", "main", "failover-timeout", failoverTimeout)
+			p.replica.Do("ACL", "SETUSER", "default", "-slaveof", "-replicaof")
+			wantFailure(t, p.primary, withEndlessPause(sentinelScript(t, p.sentinel)), reason)
+			p.primary.Do("SET", "written", "yes")
+			wantRoles(t, p.primary, p.replica)
+		})
+	}
+}
+
+// Each script runs against the replica, and against a primary that has nothing to do with it.
+func TestPlannedMaintenanceRefusesTheWrongServer(t *testing.T) {
+	slow.Full(t)
+	p := startFailoverSet(t)
+	cluster := inCluster(t)
+	for _, c := range []struct {
+		name, script, reason        string
+		primary, replica, unrelated *locktest.Server
+	}{
+		{"Cluster", replicaScript(t, clusterSteps, cluster.next), "Cannot confirm", cluster.old, cluster.next, inCluster(t).old},
+		{"DNS", replicaScript(t, dnsSteps, p.replica), "ERR FAILOVER", p.primary, p.replica, locktest.StartRedis(t)},
+		{"Sentinel", sentinelScript(t, p.sentinel), "Cannot confirm", p.primary, p.replica, locktest.StartRedis(t)},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			wantFailure(t, c.replica, c.script, c.reason)
+			wantFailure(t, c.unrelated, c.script, c.reason)
+			wantRoles(t, c.primary, c.replica)
+			wantRoles(t, c.unrelated, c.replica)
+		})
+	}
+}
+
+// The primary has lost its slots, so no node can vote for the replica.
+func TestPlannedClusterFailoverEndsIfStuck(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	s := inCluster(t)
+	s.old.Do("CLUSTER", "FLUSHSLOTS")
+	wantFailure(t, s.old, replicaScript(t, clusterSteps, s.next), "Timed out")
+	wantRoles(t, s.old, s.next)
+}
+
+// The replica hangs after it has caught up, which FAILOVER's own timeout does not cover.
+func TestPlannedDNSSwitchResumesWritesIfStuck(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	old := locktest.StartRedis(t, "--repl-ping-replica-period", "3600")
+	old.Need("6.2")
+	next := locktest.StartRedis(t, "--replicaof", "127.0.0.1", portOf(old))
+	old.Await("state=online", "INFO", "replication")
+	next.Pause()
+	wantFailure(t, old, replicaScript(t, dnsSteps, next), "Timed out")
+	old.Do("SET", "written", "yes")
 }
 
 func TestPlannedClusterFailoverFailsNoCall(t *testing.T) {
 	slow.Full(t)
 	s := inCluster(t)
 	wantNoFailedCall(t, lockDuring(t, s.url, lockclient.DefaultTTL, func() {
-		maintain(t, clusterSteps, s.next)
-		s.old.Await("role:slave", "INFO", "replication")
+		wantSwitch(t, s.old, replicaScript(t, clusterSteps, s.next))
 		wantRoles(t, s.next, s.old)
 	}))
 }
@@ -80,7 +139,7 @@ func TestPlannedDNSSwitchKeepsOneHolder(t *testing.T) {
 	old.Await("state=online", "INFO", "replication")
 	name := startAddress(t, old)
 	lockDuring(t, "redis://"+name.Addr().String(), 35*time.Second, func() {
-		maintain(t, dnsSteps, old, "REPLICA-IP", "127.0.0.1", "6379", portOf(next))
+		wantSwitch(t, old, replicaScript(t, dnsSteps, next))
 		wantRoles(t, next, old)
 		time.Sleep(3 * time.Second) // the record's TTL
 		name.primary.Store(next)
@@ -92,19 +151,31 @@ func portOf(s *locktest.Server) string {
 	return port
 }
 
-// maintain runs a block of "Planned maintenance" after replacing pairs of old and new strings in
-// it. Commands that name no port go to s.
-func maintain(t *testing.T, block int, s *locktest.Server, replace ...string) {
+// sentinelScript returns the manual's script for sentinel, once sentinel has identified its primary.
+func sentinelScript(t *testing.T, sentinel *locktest.Server) string {
 	t.Helper()
-	steps := strings.NewReplacer(replace...).Replace(stepsIn(t, "redis.md", "Planned maintenance", 3)[block])
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	const cli = `redis-cli() { command redis-cli -p "$0" "$@"; }` + "\n" // the last -p wins
-	began := time.Now()
-	out, err := exec.CommandContext(ctx, "bash", "-ec", cli+steps, portOf(s)).CombinedOutput()
-	t.Logf("the steps took %v:\n%s%s", time.Since(began), steps, out)
-	if err != nil {
-		t.Fatalf("the manual's steps returned %v, want success", err)
+	sentinel.Await("run_id:", "SENTINEL", "INFO-CACHE", "main")
+	script := stepsIn(t, "redis.md", "Planned maintenance", 3)[sentinelSteps]
+	return strings.NewReplacer("26379", portOf(sentinel), "mymaster", "main").Replace(script)
+}
+
+// withEndlessPause changes script so that its pause cannot end by itself during a test.
+func withEndlessPause(script string) string {
+	return strings.Replace(script, "PAUSE 30000", "PAUSE 3600000", 1)
+}
+
+// replicaScript returns a block of "Planned maintenance" that switches to replica.
+func replicaScript(t *testing.T, block int, replica *locktest.Server) string {
+	t.Helper()
+	script := stepsIn(t, "redis.md", "Planned maintenance", 3)[block]
+	return strings.NewReplacer("REPLICA-IP", "127.0.0.1", "6379", portOf(replica)).Replace(script)
+}
+
+func wantSwitch(t *testing.T, primary *locktest.Server, script string) {
+	t.Helper()
+	output, ok := paste(t, primary, script)
+	if !ok || !strings.HasSuffix(output, "Switched\n") {
+		t.Fatalf("the script printed %q (success: %v), want Switched", output, ok)
 	}
 }
 

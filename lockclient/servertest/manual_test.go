@@ -3,6 +3,7 @@ package servertest_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -34,17 +35,43 @@ func stepsIn(t *testing.T, page, heading string, n int) []string {
 	return blocks
 }
 
-// follow runs steps in a shell whose redis-cli reaches s. Each command must answer OK.
-func follow(t *testing.T, s *locktest.Server, steps string) {
+// paste types steps into a shell and reports whether they succeeded. As at a prompt, the shell
+// continues after an error, and must survive the steps. Commands that name no port go to s.
+func paste(t *testing.T, s *locktest.Server, steps string) (output string, ok bool) {
 	t.Helper()
-	_, port, _ := net.SplitHostPort(s.Addr)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	const cli = `redis-cli() { [ "$1" != -p ] || shift 2; command redis-cli -p "$0" "$@"; }` + "\n"
-	out, err := exec.CommandContext(ctx, "bash", "-ec", cli+steps, port).CombinedOutput()
-	t.Logf("\n%s%s", steps, out)
-	if err != nil || strings.ReplaceAll(string(out), "OK\n", "") != "" {
-		t.Fatal("a step has failed: ", err)
+	const session = `redis-cli() { command redis-cli -p %s "$@"; } # the last -p wins
+%s
+echo "STATUS $?"
+`
+	shell := exec.CommandContext(ctx, "bash")
+	shell.Stdin = strings.NewReader(fmt.Sprintf(session, portOf(s), steps))
+	shell.WaitDelay = time.Second
+	out, err := shell.CombinedOutput()
+	output, status, survived := strings.Cut(string(out), "STATUS ")
+	t.Logf("\n%s%s", steps, output)
+	if !survived {
+		t.Fatalf("the shell ended during the steps (%v), want them to return to the prompt", err)
+	}
+	return output, strings.HasPrefix(status, "0\n")
+}
+
+// follow runs steps against s. Each command must answer OK.
+func follow(t *testing.T, s *locktest.Server, steps string) {
+	t.Helper()
+	output, ok := paste(t, s, strings.ReplaceAll(steps, "26379", portOf(s)))
+	if !ok || strings.ReplaceAll(output, "OK\n", "") != "" {
+		t.Fatalf("the steps printed %q (success: %v), want only OK", output, ok)
+	}
+}
+
+// wantFailure runs steps against s. They must fail and print reason.
+func wantFailure(t *testing.T, s *locktest.Server, steps, reason string) {
+	t.Helper()
+	output, ok := paste(t, s, steps)
+	if ok || !strings.Contains(output, reason) || strings.Contains(output, "Switched") {
+		t.Errorf("the steps printed %q (success: %v), want a failure with %q", output, ok, reason)
 	}
 }
 
@@ -106,7 +133,7 @@ func TestManualStepsForOneServerSurviveRedisCrashes(t *testing.T) {
 			crashAndRestart(t, s)
 			requireData(t, s)
 
-			own := strings.NewReplacer("CONFIG REWRITE", save, "SECRET", "OLD")
+			own := strings.NewReplacer("CONFIG REWRITE", save, "SECRET", "OLD", "default", "peer")
 			acl := stepsIn(t, "security.md", "Redis", 2)
 			follow(t, s, own.Replace("echo '"+strings.Join(strings.Fields(acl[0]), " ")+"' | redis-cli\n"+acl[1]))
 			crashAndRestart(t, s)
@@ -132,6 +159,35 @@ func TestManualStepsForOneServerSurviveRedisCrashes(t *testing.T) {
 			_, err := locktest.Started(t, lockclient.Config{URL: "redis://peer:OLD@" + s.Addr}).TryAcquire(t.Context(), "job")
 			wantCause(t, "the old password", err, lockclient.CausePassword)
 		})
+	}
+}
+
+func TestPasswordStepsLeaveTheWrongUserUnchanged(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	s := startFromFile(t, "user other on >OTHER", "user unprepared on >OLD")
+	steps := stepsIn(t, "redis.md", "Change a password", 2)
+	before := fmt.Sprint(s.Do("ACL", "LIST"))
+	for user, refused := range map[string][]string{"default": steps, "missing": steps, "other": steps, "unprepared": steps[1:]} {
+		for _, step := range refused {
+			wantFailure(t, s, strings.ReplaceAll(step, "default", user), "does not exist")
+		}
+	}
+	if got := fmt.Sprint(s.Do("ACL", "LIST")); got != before {
+		t.Errorf("ACL LIST = %s, want it unchanged: %s", got, before)
+	}
+}
+
+// Hosted servers often disable CONFIG.
+func TestSettingStepsStopAtTheFirstError(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	s := startFromFile(t, `rename-command CONFIG ""`)
+	for _, steps := range []string{stepsIn(t, "redis.md", "Persistence and memory", 1)[0], stepsIn(t, "redis.md", "Settings for Sentinel", 2)[1]} {
+		output, ok := paste(t, s, steps)
+		if ok || strings.Count(output, "ERR") != 1 {
+			t.Errorf("the steps printed %q (success: %v), want a failure with one error", output, ok)
+		}
 	}
 }
 

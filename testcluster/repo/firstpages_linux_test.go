@@ -91,6 +91,8 @@ func TestIntroDocsRun(t *testing.T) {
 				if name == "README" {
 					checkClientPrograms(t, output.String())
 					checkGoProgram(t, lan, readText(t, "cmd/peer/examples/embedded/main.go"))
+				} else {
+					checkPasswordChange(t, lan)
 				}
 			})
 		})
@@ -172,6 +174,30 @@ func checkBasicJob(t *testing.T, lan *lan) {
 		}
 		host.run(t, "peer status")
 		host.run(t, "peer tags -o json | jq -e .kept")
+	}
+}
+
+// checkPasswordChange follows redis.md on the Redis of start.md. After each step, it restarts Redis
+// with the command that start.md gives for a reboot.
+func checkPasswordChange(t *testing.T, lan *lan) {
+	t.Helper()
+	changes := regexp.MustCompile(`(?m)^    redis-cli .*ACL SETUSER.*`).FindAllString(readText(t, "cmd/peer/manual/redis.md"), -1)
+	boot := regexp.MustCompile("`@reboot (.*)`").FindStringSubmatch(readText(t, "cmd/peer/manual/start.md"))
+	if len(changes) != 2 || boot == nil {
+		t.Fatalf("found the password steps %q and the @reboot line %q, want two steps and one line", changes, boot)
+	}
+	host := lan.machines["host-a"]
+	old := strings.TrimSpace(host.run(t, "cat /var/lib/peer/redis.key"))
+	for i, password := range []string{old, "NEW"} {
+		cli := "redis-cli -p 6380 -a " + password
+		host.run(t, strings.NewReplacer("redis-cli", cli, "OLD", old).Replace(changes[i]))
+		host.run(t, "echo NEW >/var/lib/peer/redis.key")
+		host.run(t, cli+" SHUTDOWN")
+		host.run(t, boot[1])
+		host.await(t, "peer lock --redis redis://host-a:6380 check -- true")
+	}
+	if got := host.run(t, "redis-cli -p 6380 AUTH "+old); !strings.Contains(got, "WRONGPASS") {
+		t.Errorf("AUTH with the old password = %q, want WRONGPASS", got)
 	}
 }
 
