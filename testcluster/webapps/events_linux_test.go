@@ -77,6 +77,21 @@ func TestWebExampleKeepsServingDuringFaults(t *testing.T) {
 	})
 }
 
+// The PID file is missing, so the reload fails. The old workers must return to the rotation.
+func TestFailedReloadEndsItsDrain(t *testing.T) {
+	slow.Full(t)
+	testcluster.Namespaces(t, func(w *testcluster.World) {
+		s := startSite(w)
+		h := s.hosts[0]
+		reload := readmeLine(w.TB, h.dir, fastapi.reload)
+		output, err := h.shell("rm gunicorn.pid; " + reload).CombinedOutput()
+		if err == nil {
+			w.Fatalf("the reload succeeded without a PID file, want a failure:\n%s", output)
+		}
+		s.awaitHealthy()
+	})
+}
+
 func (s *site) checkReadmeRequests() {
 	got := s.hosts[0].run("curl .*relay") + s.hosts[0].run("curl .*counters")
 	want := regexp.MustCompile(`^"hello from express, process \d+""hello from fastapi, process \d+"12$`)
