@@ -96,3 +96,25 @@ func TestExistingHolderCanRenewAndReleaseDespiteFullQuota(t *testing.T) {
 		}
 	})
 }
+
+// Released Node clients tell an expiry from other losses by these words, so they must not change.
+func TestExpiredLeaseErrorsKeepTheWordsThatNodeClientsMatch(t *testing.T) {
+	withFixture(t, func(t *testing.T, w *fixture) {
+		restarted := New(Config{Locks: w.other, User: w.table.userOf, Logger: hclog.NewNullLogger()})
+		defer restarted.Close()
+		q := mustQuery(t, 15_000, 0)
+		q.resumable = true
+		lease, err := w.table.acquire(t.Context(), "demo", q)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(16 * time.Second)
+		request := api.LeaseRequest{Lease: lease.Lease}
+		for words, agent := range map[string]*Table{"not renewed in time": w.table, "cannot be resumed": restarted} {
+			_, err = agent.renew(t.Context(), "demo", request)
+			wantProblem(t, "a renewal after the expiry", err, http.StatusConflict, api.KindLockLost, words)
+			_, err = agent.release(t.Context(), "demo", request)
+			wantProblem(t, "a release after the expiry", err, http.StatusConflict, api.KindLockLost, words)
+		}
+	})
+}
