@@ -136,6 +136,7 @@ func TestNodeClientWorksUnderJest(t *testing.T) {
 		h.runTool("jest", "mocked.test.cjs")
 		h.startDev()
 		h.runTool("jest", "orders.test.cjs")
+		h.runTool("jest", "--env=jsdom", "--runInBand", "orders.test.cjs", "jsdom.test.cjs")
 	})
 }
 

@@ -8,7 +8,7 @@ const { malformed, resultOf, segment } = require("./http.js");
 const { Limit } = require("./limit.js");
 const { AGENT_DOWN, RETRY_PAUSE } = require("./outage.js");
 const { RELEASE_WINDOW } = require("./restart.js");
-const { checkOnRead, now, sleep } = require("./waiting.js");
+const { checkOnRead, now, sleep, unref } = require("./waiting.js");
 
 const RENEW_AFTER = 25; // a shorter hold needs no second connection
 const RELEASE_TIMEOUT = 8000; // outlasts the 7 s for which the agent may wait for a stalled Redis
@@ -100,7 +100,7 @@ class Lease {
   async start() {
     if (this.#deadline - now() < this.#grant.ttl_ms / 2) this.#deadline = await this.#renew({});
     if (!this.check()) throw this.loss;
-    this.#renewalTimer = setTimeout(() => this.#keep(), RENEW_AFTER).unref();
+    this.#renewalTimer = unref(setTimeout(() => this.#keep(), RENEW_AFTER));
   }
 
   /** @returns {Promise<void>} never rejects, but sets loss if the lock had ended before */

@@ -12,10 +12,19 @@ function now() {
   return performance.now();
 }
 
+/**
+ * Lets the process exit while timer is pending. Under jsdom, a timer is a plain number.
+ * @param {NodeJS.Timeout} timer @returns {NodeJS.Timeout} timer
+ */
+function unref(timer) {
+  timer.unref?.();
+  return timer;
+}
+
 /** @param {number} deadline @param {() => void} expire @returns {NodeJS.Timeout | undefined} */
 function setDeadline(deadline, expire) {
   const delay = Math.max(Math.ceil(deadline - now()), 1);
-  return delay > MAX_TIMER ? undefined : setTimeout(expire, delay).unref();
+  return delay > MAX_TIMER ? undefined : unref(setTimeout(expire, delay));
 }
 
 /**
@@ -29,7 +38,7 @@ function setSoftDeadline(deadline, expire) {
     steps++;
     if (steps === SOFT_STEPS) expire();
   };
-  return setInterval(step, Math.max(Math.ceil((deadline - now()) / SOFT_STEPS), 1)).unref();
+  return unref(setInterval(step, Math.max(Math.ceil((deadline - now()) / SOFT_STEPS), 1)));
 }
 
 /**
@@ -84,11 +93,11 @@ async function sleep(delay, { signal, background } = {}) {
   let unlisten = () => {};
   await new Promise((resolve) => {
     timer = setTimeout(resolve, Math.max(delay, 0));
-    if (background) timer.unref();
+    if (background) unref(timer);
     unlisten = onAbort(signal, () => resolve(undefined));
   });
   clearTimeout(timer);
   unlisten();
 }
 
-module.exports = { checkOnRead, MAX_TIMER, now, onAbort, setDeadline, setSoftDeadline, sleep };
+module.exports = { checkOnRead, MAX_TIMER, now, onAbort, setDeadline, setSoftDeadline, sleep, unref };
