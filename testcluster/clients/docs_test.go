@@ -67,6 +67,7 @@ func TestPythonManualPageProgramsRun(t *testing.T) {
 		}
 		programs := h.programsOf("cmd/peer/manual/python.md", "python")
 		programs = slices.DeleteFunc(programs, recipeFile.MatchString) // see gunicorn_test.go
+		programs = slices.DeleteFunc(programs, usesLock("scheduler"))  // see period_test.go
 		if len(programs) != len(outputs) {
 			h.Fatalf("the page has %d programs, and the test knows %d", len(programs), len(outputs))
 		}

@@ -15,7 +15,8 @@ import (
 )
 
 // buildGoPage builds the programs of `peer help go` into one binary, because linking is slow. The
-// binary's argument selects a program by the file name in its first line.
+// binary's argument selects a program by the file name in its first line. The scheduler's period is
+// shortened.
 func (h *host) buildGoPage() string {
 	binary := h.path("programs")
 	args := []string{"build", "-ldflags=-s", "-o", binary}
@@ -23,11 +24,11 @@ func (h *host) buildGoPage() string {
 	for _, program := range h.programsOf("cmd/peer/manual/go.md", "go") {
 		name := regexp.MustCompile(`^// (\w+)\.go`).FindStringSubmatch(program)[1]
 		program = strings.NewReplacer("func main()", "func "+name+"Main()", `":8080"`, `"127.0.0.1:0"`).Replace(program)
-		args = append(args, h.write(name+".go", program))
+		args = append(args, h.write(name+".go", shortPeriod.Replace(program)))
 		entries = append(entries, fmt.Sprintf("%q: %sMain", name, name))
 	}
-	if len(entries) != 5 {
-		h.Fatalf("the page has %d programs, and the test runs 5", len(entries))
+	if len(entries) != 6 {
+		h.Fatalf("the page has %d programs, and the tests run 6", len(entries))
 	}
 	const dispatcher = `package main; import "os"; func main() { map[string]func(){%s}[os.Args[1]]() }`
 	args = append(args, h.write("main.go", fmt.Sprintf(dispatcher, strings.Join(entries, ", "))))

@@ -111,8 +111,9 @@ func TestNodeManualPageProgramsRun(t *testing.T) {
 		leader.exits()
 		standby.expect("polling the outbox")
 
+		h.write("scheduler.mjs", strings.Replace(unused["scheduler.mjs"], "PERIOD = 60_000", "PERIOD = 250", 1))
 		scheduler := run("scheduler.mjs")
-		scheduler.expect("tick")
+		scheduler.expect(`sending the digest for \d+`)
 		run("scheduler.mjs")
 		h.awaitWaiters("scheduler", 1)
 
