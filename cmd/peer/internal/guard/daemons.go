@@ -74,6 +74,19 @@ func (s *supervisor) leftovers() []process {
 	})
 }
 
+// leftoversForTerm is like leftovers, but avoids a scan of /proc if the guard waits for all its
+// descendants anyway.
+func (s *supervisor) leftoversForTerm() []process {
+	if !s.stopDaemons {
+		return s.leftovers()
+	}
+	all, ok := listedDescendants()
+	if !ok {
+		return s.leftovers()
+	}
+	return slices.DeleteFunc(all, func(p process) bool { return p.dead || s.ownsGroup(p.group) })
+}
+
 // warnAboutDaemons names what a failed command leaves running, because a job whose wrapper was
 // killed unnoticed looks like a daemon.
 func (s *supervisor) warnAboutDaemons() {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // Guards started concurrently by one process do not inherit each other's descriptors, and killing
@@ -61,5 +63,64 @@ func TestConcurrentGuardsAreIndependent(t *testing.T) {
 		if r := result(t, g); r.Signal != syscall.SIGTERM || !r.Stopped {
 			t.Errorf("another command ended with %+v, want it stopped by SIGTERM", r)
 		}
+	}
+}
+
+// With hundreds of shards, the host's other processes are mostly other guards, so reading them all
+// would make a stop quadratic.
+func TestStopDoesNotReadUnrelatedProcesses(t *testing.T) {
+	slow.Test(t)
+	const bystanders = 200
+	dir := t.TempDir()
+	start := func(script string) *guard.Guard {
+		g, err := run(t, script, func(c *guard.Config) {
+			c.Env = append(c.Env, "D="+dir)
+			c.All = true
+			c.Grace = time.Minute
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return g
+	}
+	other := start(fmt.Sprintf(`for i in $(seq %d); do sleep 60 & done; echo >$D/others; wait`, bystanders))
+	await(t, dir+"/others", "\n")
+	g := start(`setsid sh -c 'echo $$ >$D/far; exec sleep 60' & trap '' TERM; echo >$D/ready; exec sleep 60`)
+	await(t, dir+"/ready", "\n")
+	far := pidIn(t, dir+"/far")
+	reads := func() (n int) {
+		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", parentOf(t, g.PID())))
+		_, rest, _ := strings.Cut(string(text), "syscr:")
+		if _, err := fmt.Sscan(rest, &n); err != nil {
+			t.Fatalf("cannot count the guard's reads: %v", err)
+		}
+		return n
+	}
+	before := reads()
+	g.Stop(time.Now().Add(time.Minute))
+	testenv.Eventually(t, "the process in another session has got TERM", func() bool { return !alive(far) })
+	if got := reads() - before; got >= bystanders {
+		t.Errorf("the stop took %d reads, want fewer than the %d unrelated processes", got, bystanders)
+	}
+	if !alive(other.PID()) {
+		t.Error("another guard's command was stopped")
+	}
+}
+
+// TERM ends the parents while the guard is looking for their children, which move to the guard.
+func TestStopReachesChildrenWhoseParentsAreExiting(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	g, err := run(t, `for i in $(seq 30); do (setsid sh -c 'echo >>$D/ready; exec sleep 600' & wait) & done; wait`, func(c *guard.Config) {
+		c.Env = append(c.Env, "D="+dir)
+		c.Grace = 15 * time.Second
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	await(t, dir+"/ready", strings.Repeat("\n", 30))
+	g.Stop(time.Now().Add(time.Minute))
+	if r := result(t, g); r.Killed {
+		t.Errorf("Result = %+v, want every process ended by TERM", r)
 	}
 }

@@ -166,7 +166,7 @@ func (s *supervisor) terminate(mayWait bool) {
 	if s.lastTermAt == 0 || now-s.lastTermAt > int64(s.cmd.Grace) {
 		s.signalCommand(syscall.SIGTERM)
 	}
-	s.signalEach(s.leftovers(), syscall.SIGTERM)
+	s.signalEach(s.leftoversForTerm(), syscall.SIGTERM)
 }
 
 // signalCommand sends sig to the command's group.

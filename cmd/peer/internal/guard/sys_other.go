@@ -47,6 +47,8 @@ func processesOutsideJob(job) []process { return nil }
 
 func descendants(uint64) []process { return nil }
 
+func listedDescendants() ([]process, bool) { return nil, false }
+
 func adoptedPIDs() []int { return nil }
 
 func isAlive(int) bool { return false }
