@@ -2,11 +2,13 @@ package agent
 
 import (
 	"runtime"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/lockinfo"
@@ -47,6 +49,7 @@ var (
 	descStalls         = desc("stalls_total", "Number of times that the agent's process stalled for a second or more.")
 	descStallSeconds   = desc("stall_seconds_total", "Total time that the agent's process spent in stalls of a second or more.")
 	descUnseen         = desc("members_unseen", "Members that this agent remembers from before its restart, and has not seen since.", "cluster")
+	descReclaimed      = desc("members_reclaimed", "Failed ephemeral members, or 0 if there are enough to suggest a partition.", "cluster")
 	descServices       = desc("services", "Services known in the cluster.", "cluster")
 	descDown           = desc("services_down", "Services without an instance in rotation, not counting drained services.", "cluster")
 	descDownStalled    = desc("services_stalled", "Services that are down and belong to a stalled election.", "cluster")
@@ -106,6 +109,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	count(descStalls, float64(s.Cluster.Stalls))
 	count(descStallSeconds, float64(s.Cluster.StalledMS)/1000)
 	gauge(descUnseen, float64(len(s.Cluster.Unseen)), s.Cluster.Label)
+	gauge(descReclaimed, float64(countFailedReclaimed(c.membership.cluster.View())), s.Cluster.Label)
 	gauge(descServices, float64(s.Services.Known), s.Cluster.Label)
 	gauge(descDown, float64(len(s.Services.Down)), s.Cluster.Label)
 	view := c.membership.resolver.View()
@@ -158,6 +162,18 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	count(descAcquired, float64(st.Acquired))
 	count(descRenewed, float64(st.Renewed), "ok")
 	count(descRenewed, float64(st.RenewFailed), "failed")
+}
+
+// countFailedReclaimed counts the failed members whose loss is expected. It omits those that are
+// still suspect, because an alert subtracts the result from the number of failed members.
+func countFailedReclaimed(v *cluster.View) int {
+	n := 0
+	for _, m := range doctor.Reclaimed(v, time.Now()) {
+		if m.State == cluster.Failed {
+			n++
+		}
+	}
+	return n
 }
 
 func oneIf(b bool) float64 {

@@ -3,7 +3,9 @@ package testcluster_test
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -193,4 +195,55 @@ func TestForgettingFailedMembersRemovesThemEverywhere(t *testing.T) {
 			return clusterProblem(w, nodes[:2])
 		})
 	})
+}
+
+// The last hosts of a cluster lose power. Doctor runs before anyone has noticed, while they are
+// suspect, or after they have failed.
+func TestLostEphemeralHostsAreReportedOnlyAsAPossiblePartition(t *testing.T) {
+	for _, tt := range []struct {
+		size, lost    int
+		ephemeral, ok bool
+	}{{3, 1, true, true}, {6, 2, true, true}, {5, 2, true, false}, {3, 1, false, false}} {
+		for _, state := range []string{"alive", "suspect", "failed"} {
+			t.Run(fmt.Sprintf("%d of %d, ephemeral %t, %s", tt.lost, tt.size, tt.ephemeral, state), func(t *testing.T) {
+				testcluster.Virtual(t, func(w *World) {
+					nodes := w.StartMany(1)
+					configure := func(c *agent.Config) { c.Ephemeral = tt.ephemeral }
+					for i := 1; i < tt.size; i++ {
+						nodes = append(nodes, w.Start(Spec{Name: fmt.Sprint("spot", i), Join: []string{nodes[0].Addr()}, Config: configure}))
+					}
+					w.Whole(nodes, 5*time.Second)
+					w.Sleep(5 * time.Second)
+					lost := nodes[tt.size-tt.lost:]
+					for _, n := range lost {
+						n.PowerOff()
+					}
+					for _, n := range lost {
+						w.AllSee(nodes[:1], n.Name, state, time.Minute)
+					}
+					if v := w.Status(nodes[0]).Verdict; state == "suspect" && v.OK != tt.ok {
+						w.Errorf("verdict = %+v, want OK = %t", v, tt.ok)
+					}
+					client := nodes[0].Client()
+					reclaimed := 0
+					if tt.ok && state == "failed" {
+						reclaimed = tt.lost
+					}
+					want := fmt.Sprintf(`peer_members_reclaimed{cluster="peer"} %d`, reclaimed)
+					metrics, err := client.Raw(w.Context(), http.MethodGet, "/metrics", nil, nil)
+					if err != nil || !strings.Contains(string(metrics), want) {
+						w.Errorf("the metrics lack %s (error: %v)", want, err)
+					}
+					d, err := client.Doctor(w.Context(), "")
+					if err != nil || (len(d.Findings) == 0) != tt.ok {
+						w.Errorf("findings = %+v, %v, want doctor to pass = %t", d.Findings, err, tt.ok)
+					}
+					d, err = client.Doctor(w.Context(), lost[0].Name)
+					if err != nil || len(d.Findings) == 0 {
+						w.Errorf("Doctor(%s) = %+v, %v, want a finding", lost[0].Name, d, err)
+					}
+				})
+			})
+		}
+	}
 }

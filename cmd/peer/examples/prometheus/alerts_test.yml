@@ -25,6 +25,22 @@ tests:
       - {eval_time: 20m, alertname: PeerHostStalls}
       - {eval_time: 20m, alertname: PeerReloadFailed}
 
+  - name: reclaimed ephemeral hosts do not count as failed
+    interval: 1m
+    input_series:
+      - {series: 'peer_members{cluster="spot", state="failed", instance="spot"}', values: 2x30}
+      - {series: 'peer_members_reclaimed{cluster="spot", instance="spot"}', values: 2x30}
+      - {series: 'peer_members_unseen{cluster="spot", instance="spot"}', values: 0x30}
+      - {series: 'peer_members{cluster="mixed", state="failed", instance="mixed"}', values: 3x30}
+      - {series: 'peer_members_reclaimed{cluster="mixed", instance="mixed"}', values: 1x30}
+      - {series: 'peer_members_unseen{cluster="mixed", instance="mixed"}', values: 0x30}
+    alert_rule_test:
+      - eval_time: 20m
+        alertname: PeerMemberFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: mixed}
+            exp_annotations: {summary: "Cluster mixed: 2 members have failed or have not come back."}
+
   - name: two clusters of different sizes are well
     interval: 1m
     input_series:

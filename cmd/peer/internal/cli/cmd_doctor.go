@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/peerhq/peer/agent"
@@ -161,7 +162,7 @@ func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 	default:
 		t.Add(output.Bad, "NOT OK", fmt.Sprintf("%d problems", n))
 	}
-	for _, finding := range d.Findings {
+	for _, finding := range summarizeAbsent(d.Findings) {
 		text := finding.Text
 		if finding.Fix != "" {
 			text += "; fix: " + finding.Fix
@@ -175,4 +176,34 @@ func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 		}
 		t.Add(style, n.About, n.Text)
 	}
+}
+
+// maxAbsentListed is how many failed or unseen members get a finding of their own in the text. Each
+// finding wraps to about four lines, so more would push the other problems off the screen.
+const maxAbsentListed = 3
+
+// summarizeAbsent replaces the findings about failed and unseen members with one, if there are many.
+func summarizeAbsent(findings []api.Finding) []api.Finding {
+	var names []string
+	var others []api.Finding
+	for _, f := range findings {
+		switch api.State(f.Code) {
+		case api.StateFailed, api.StateUnseen:
+			names = append(names, f.About...)
+		default:
+			others = append(others, f)
+		}
+	}
+	if len(names) <= maxAbsentListed {
+		return findings
+	}
+	slices.Sort(names)
+	return append(others, api.Finding{
+		About: []string{"members"},
+		// The text has no count, because the agent tests only a limited number of absent members.
+		Text: strings.Join(names[:maxAbsentListed], ", ") + " and others have failed or are missing: " +
+			"`peer members` lists them, and `peer doctor NAME` tests one",
+		Fix: "start their agents or repair the network; if they will not come back, run `peer forget --failed`, " +
+			"and start short-lived hosts with --ephemeral",
+	})
 }

@@ -1,0 +1,31 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/output"
+)
+
+func TestDoctorSummarizesManyAbsentMembers(t *testing.T) {
+	for _, tt := range []struct{ absent, listed, summaries int }{{3, 3, 0}, {4, 0, 1}, {64, 0, 1}} {
+		d := api.Diagnosis{Findings: []api.Finding{{About: []string{"db"}, Code: "service_down", Text: "bystander"}}}
+		for i := range tt.absent {
+			code := []string{"failed", "unseen"}[i%2]
+			d.Findings = append(d.Findings, api.Finding{About: []string{fmt.Sprint("n", i)}, Code: code, Text: "no-route"})
+		}
+		var table output.Table
+		drawDiagnosis(&table, d)
+		var out strings.Builder
+		if err := table.Write(&out, false); err != nil {
+			t.Fatal(err)
+		}
+		for word, want := range map[string]int{"bystander": 1, "no-route": tt.listed, "--failed": tt.summaries, "--ephemeral": tt.summaries} {
+			if got := strings.Count(out.String(), word); got != want {
+				t.Errorf("%d absent members: %q appears %d times, want %d:\n%s", tt.absent, word, got, want, &out)
+			}
+		}
+	}
+}
