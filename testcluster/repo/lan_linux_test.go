@@ -51,7 +51,7 @@ func inNamespaces(t *testing.T, f func(*lan)) {
 		name, _, _ := strings.Cut(strings.ToUpper(v), "=")
 		return strings.HasSuffix(name, "_PROXY") || strings.HasPrefix(name, "XDG_RUNTIME")
 	})
-	cmd.Env = append(cmd.Env, lanDir+"="+dir, "PEER_TEST_TIER=ci")
+	cmd.Env = append(cmd.Env, lanDir+"="+dir, "PEER_TEST_TIER="+os.Getenv("PEER_TEST_TIER"))
 	out, err := cmd.CombinedOutput()
 	t.Logf("\n%s", out)
 	if err != nil {
@@ -68,11 +68,12 @@ func copySources(t *testing.T, dir string) {
 		go list -deps ./cmd/peer`)
 }
 
-// setUpLAN runs on the workstation, which also has the bridge and Redis.
+// setUpLAN runs on the workstation, which also has the bridge and Redis. Without a fixed MAC address,
+// the bridge may take that of a port added later, which cuts the running hosts off from Redis.
 const setUpLAN = `
 	mount -t tmpfs none /run
 	ip link set lo up
-	ip link add lan up type bridge
+	ip link add lan address 02:00:00:00:00:09 up type bridge
 	ip addr add 10.0.0.9/24 dev lan
 	redis-server --bind 10.0.0.9 --protected-mode no --save '' --daemonize yes
 	n=1

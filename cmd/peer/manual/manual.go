@@ -15,7 +15,7 @@ var files embed.FS
 
 // Topics are the names of the pages, in the order in which a new user needs them.
 var Topics = []string{
-	"start", "moving", "install", "systemd", "kubernetes", "configuration", "network", "security", "membership", "keys",
+	"start", "moving", "install", "systemd", "kubernetes", "autoscaling", "configuration", "network", "security", "membership", "keys",
 	"discovery", "checks", "dns", "consul", "balancing", "locking", "leaders", "runs", "redis", "python", "node", "go", "clients", "http", "troubleshooting", "alerts", "metrics",
 	"capacity", "upgrading", "declined",
 }
