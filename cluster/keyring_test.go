@@ -864,3 +864,38 @@ func TestMemberWithOnlyARemovedKeyIsExcluded(t *testing.T) {
 		}
 	})
 }
+
+// The only seed takes part in a rotation, or misses it and returns within the grace period.
+func TestRotationDoesNotWarnThatSeedsRefuseTheKey(t *testing.T) {
+	for _, how := range []string{"present", "crashed", "cut off"} {
+		t.Run(how, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				ps := w.group(3, keyed(testKey))
+				settle()
+				switch how {
+				case "crashed":
+					ps[0].host.Crash()
+					ps[0].Close()
+				case "cut off":
+					w.net.Isolate(ps[0].host)
+				}
+				time.Sleep(45 * time.Second)
+				if _, err := ps[1].Rotate(t.Context(), newKey); err != nil {
+					t.Fatal(err)
+				}
+				w.net.Heal()
+				if how == "crashed" {
+					ps[0] = w.start("p00", 0, seeds(1), keyed(testKey))
+				}
+				for range 400 {
+					time.Sleep(100 * time.Millisecond)
+					for _, p := range ps {
+						if got := p.Stats().SeedsRefusingKey; len(got) > 0 {
+							t.Fatalf("%s: SeedsRefusingKey = %v, want none", p.cfg.Name, got)
+						}
+					}
+				}
+			})
+		})
+	}
+}

@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"fmt"
+	"net/netip"
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/address"
@@ -18,6 +20,16 @@ func (c *Cluster) seedStats() (out []SeedStat) {
 		out = append(out, SeedStat(s))
 	}
 	return out
+}
+
+// keyRefusedWarning describes the seed addresses that refuse the gossip key. There is at least one.
+func keyRefusedWarning(refusing []netip.AddrPort, accepting int) Warning {
+	return Warning{
+		Code: "seeds_refuse_key",
+		Text: fmt.Sprintf("the gossip key is refused at %d of %d responding seed addresses, including %s: there may be two separate clusters",
+			len(refusing), len(refusing)+accepting, refusing[0]),
+		Fix: "restart the hosts that have an outdated key with the current key file, or remove another cluster's addresses from the seeds",
+	}
 }
 
 // SetSeeds replaces Config.Seeds. New ones are tried at once. If a seed does not parse,

@@ -53,6 +53,8 @@ type Stats struct {
 	Unseen          []Remembered  // members of an earlier run, not seen since this start
 	Restarted       bool          // the data directory is from an earlier run
 	TableEntries    int           // known instances, including those that failed or left
+
+	SeedsRefusingKey []netip.AddrPort // seed addresses that refused the gossip key at their last try
 }
 
 // stallWarningTTL is how long the warning about a stall is shown.
@@ -93,8 +95,12 @@ func (c *Cluster) Stats() Stats {
 	s.Warnings = append(s.Warnings, c.warnings...)
 	saveErr := c.saver.err
 	c.mu.Unlock()
+	refusing, accepting := c.joiner.KeyRefusals()
+	s.SeedsRefusingKey = refusing
 	if m := c.joiner.RecentMismatch(keyStatus.Primary != ""); m != nil {
 		s.Warnings = append(s.Warnings, Warning{Code: "misfit", Text: m.Text, Fix: m.Fix})
+	} else if len(refusing) > 0 && len(refusing) >= accepting { // fewer may just be recycled addresses
+		s.Warnings = append(s.Warnings, keyRefusedWarning(refusing, accepting))
 	}
 	s.Warnings = append(s.Warnings, c.keyWarnings(keyStatus)...)
 	s.Warnings = append(s.Warnings, c.ownWarnings(s, coreStats)...)

@@ -3,9 +3,12 @@ package doctor
 import (
 	"errors"
 	"net"
+	"slices"
 	"strings"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/cluster"
 )
 
 // FormatJoinError formats err, the error of an attempt to join the cluster through the member at addr, as
@@ -38,4 +41,37 @@ func FormatJoinErrorBrief(addr string, err error) string {
 func IsGossipMismatch(err error) bool {
 	var misfit interface{ IsMisfit() }
 	return errors.As(err, &misfit)
+}
+
+// codeSeedsRefuseKey is the code of package cluster's warning that at least as many seed addresses
+// refuse the gossip key as accept it.
+const codeSeedsRefuseKey = "seeds_refuse_key"
+
+// checkSeeds reports the seeds that this agent cannot join. Addresses that refuse the gossip key
+// get only a note, unless there are enough of them for a warning, which is a finding already.
+func (d *diagnosis) checkSeeds(s api.Status, stats cluster.Stats, members []api.Member) {
+	warned := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == codeSeedsRefuseKey || w.Code == CodeGossipMismatch })
+	if len(stats.SeedsRefusingKey) > 0 && !warned {
+		var addrs []string
+		for _, addr := range stats.SeedsRefusingKey {
+			addrs = append(addrs, addr.String())
+		}
+		d.addNote("seeds", "the gossip key is refused at %s: look there for an outdated key or another cluster", text.ShortList(addrs))
+	}
+	for _, seed := range stats.Seeds {
+		// If the seed is a known member, checkMembers reports its failure.
+		known := slices.ContainsFunc(members, func(m api.Member) bool { return m.Addr == seed.Addr })
+		// A key or label mismatch is already reported as this agent's own warning.
+		mismatchReported := findMismatchWarning(s.Warnings) != nil && IsGossipMismatch(seed.Err)
+		if seed.Err != nil && !known && !mismatchReported && !refusesKey(seed.Err) {
+			d.addFinding(s.Node.Name, "seed", "it cannot join through the seed "+seed.Addr+": "+FormatJoinError(seed.Addr, seed.Err),
+				"fix that error, or remove the seed from the join setting")
+		}
+	}
+}
+
+// refusesKey reports whether a join failed because of the gossip key.
+func refusesKey(err error) bool {
+	var mismatch interface{ KeyDiffers() bool }
+	return errors.As(err, &mismatch) && mismatch.KeyDiffers()
 }

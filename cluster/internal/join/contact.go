@@ -39,9 +39,9 @@ var ErrSelf error = &text.Explained{What: "it leads back to this peer itself", W
 // To exchange tables is to do a full sync of the member lists, memberlist's push/pull. A lost member
 // is one that has failed or is known from an earlier run, and whose address is still dialled.
 
-// contactAll exchanges tables with the peers at addrs that are not live members. It fails
-// if there is no other peer at any of them.
-func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
+// contactAll exchanges tables with the peers at addrs that are not live members. It returns
+// one result for each address.
+func (j *Joiner) contactAll(addrs []netip.AddrPort) []error {
 	errs := make([]error, len(addrs))
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, maxSeedDials)
@@ -60,6 +60,11 @@ func (j *Joiner) contactAll(addrs []netip.AddrPort) error {
 		}
 	}
 	wg.Wait()
+	return errs
+}
+
+// requireAnswer turns the results of contactAll into an error if no other peer answered.
+func requireAnswer(addrs []netip.AddrPort, errs []error) error {
 	if slices.Contains(errs, nil) {
 		return nil
 	}
@@ -211,7 +216,8 @@ func (j *Joiner) Join(ctx context.Context, seed string) error {
 	if err != nil {
 		return err
 	}
-	if err := j.contactAll(addrs); err != nil {
+	errs := j.contactAll(addrs)
+	if err := requireAnswer(addrs, errs); err != nil {
 		if errors.Is(err, ErrSelf) {
 			return fmt.Errorf("%s is this peer itself: give the address of another one", seed)
 		}

@@ -57,6 +57,7 @@ type seedState struct {
 	inFlight bool
 	lastOK   time.Time
 	lastErr  error
+	results  map[netip.AddrPort]error // of the addresses in the last try
 
 	errUnlogged bool // lastErr is new and not logged yet
 }
@@ -332,15 +333,18 @@ func (j *Joiner) trySeed(s *seedState) error {
 	defer cancel()
 	addrs, changed, err := j.seeds.resolve(ctx, s, j.cfg.Resolver)
 	if err != nil {
+		j.seeds.recordResults(s, nil, nil)
 		return err
 	}
 	j.local.RefreshAddress(changed)
-	if j.alone() {
-		return j.contactAll(addrs)
+	rest := addrs
+	if !j.alone() {
+		rest = slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return j.local.HasMemberAt(a, core.Suspect) })
 	}
-	rest := slices.DeleteFunc(slices.Clone(addrs), func(a netip.AddrPort) bool { return j.local.HasMemberAt(a, core.Suspect) })
 	if len(rest) < len(addrs) && !slices.ContainsFunc(rest, func(a netip.AddrPort) bool { return !j.local.IsSelf(a) }) {
 		return errSeedSkipped
 	}
-	return j.contactAll(rest)
+	errs := j.contactAll(rest)
+	j.seeds.recordResults(s, rest, errs)
+	return requireAnswer(rest, errs)
 }

@@ -35,12 +35,16 @@ type MismatchError struct {
 	Text            string // describes the mismatch
 	Fix             string // how to correct the local configuration
 	LocalKeyMissing bool   // the local member has no key and the remote one has
+	labelDiffers    bool
 }
 
 func (m *MismatchError) Error() string { return m.Text + ": " + m.Fix }
 
 // Brief returns the description of the mismatch without the fix.
 func (m *MismatchError) Brief() string { return m.Text }
+
+// KeyDiffers reports whether the mismatch is about the gossip key, rather than the label.
+func (m *MismatchError) KeyDiffers() bool { return !m.labelDiffers }
 
 // IsMisfit is a marker method. It identifies a MismatchError to packages that cannot import this
 // one.
@@ -169,7 +173,11 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 	case errors.Is(t.readErr, errWrongKey), t.refusedWith(reasonWrongKey):
 		return errorf("%w", &MismatchError{Text: "the cluster there uses another gossip key" + fingerprintRemark(key), Fix: fixCopyKey()})
 	case t.refusedWith(reasonWrongLabel):
-		return errorf("%w", &MismatchError{Text: fmt.Sprintf("the cluster there has a label other than %q", label), Fix: "set " + naming.Choose("Config.Label (agent: Cluster)", "--cluster") + " to the label that its members use"})
+		return errorf("%w", &MismatchError{
+			Text:         fmt.Sprintf("the cluster there has a label other than %q", label),
+			Fix:          "set " + naming.Choose("Config.Label (agent: Cluster)", "--cluster") + " to the label that its members use",
+			labelDiffers: true,
+		})
 	case t.refusedWith(reasonNoKey), errors.Is(t.readErr, errNotEncrypted):
 		return errorf("%w", &MismatchError{
 			Text: "the cluster there is not encrypted and this peer has a key" + fingerprintRemark(key),
