@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 )
 
@@ -68,6 +69,29 @@ func fingerprint(root fs.FS, dataDir string) string {
 	}
 	slices.Sort(cards)
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %q %q %q", schemaMachine, id, cards, dataDir)))
+}
+
+// CodeCopied is the code of the warning that a clone ignores its original's state file.
+const CodeCopied = "services_copied"
+
+// copiedError means that the state file was written under another name on another machine.
+type copiedError struct{ original string }
+
+func (e copiedError) Error() string { return "was copied from the host of the member " + e.original }
+
+// warning describes the copied file, which has been renamed to aside.
+func (e copiedError) warning(aside string) api.Warning {
+	return api.Warning{
+		Code: CodeCopied,
+		Text: fmt.Sprintf("the data dir was copied from %s, so its services, tags and drains are ignored and kept in %s", e.original, aside),
+		Fix:  "nothing to do on a new host; if the disk was moved here, see `peer help discovery`",
+	}
+}
+
+// onAnotherMachine reports whether the state file is known to come from another machine.
+func (f *stateFile) onAnotherMachine() bool {
+	recorded := f.recordedMachine()
+	return recorded != "" && f.machineFingerprint != "" && recorded != f.machineFingerprint
 }
 
 func (f *stateFile) machinePath() string { return filepath.Join(filepath.Dir(f.path), machineFileName) }

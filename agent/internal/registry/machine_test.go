@@ -74,3 +74,24 @@ func TestStoredServicesAreRestoredOnRenamedHostButNotOnClone(t *testing.T) {
 		}
 	}
 }
+
+// Without both fingerprints, a host with a new name may have lost its own services.
+func TestOnlyAKnownCloneReportsItsServicesAsCopied(t *testing.T) {
+	for _, tt := range []struct{ before, after, want string }{
+		{"m", "n", "services_copied"},
+		{"m", "", "services_damaged"},
+		{"", "n", "services_damaged"},
+	} {
+		cfg := Config{Node: "a", machineFingerprint: tt.before, DataDir: "/data", FS: newDisk(), Dial: refuseDial, Logger: hclog.NewNullLogger()}
+		r := Open(cfg)
+		mustRegister(t, r, ttlService("web", time.Minute))
+		r.Close()
+		cfg.Node = "b"
+		cfg.machineFingerprint = tt.after
+		r = Open(cfg)
+		if got := r.Warnings(); len(got) != 1 || got[0].Code != tt.want {
+			t.Errorf("from machine %q to %q: warnings = %v, want only %s", tt.before, tt.after, got, tt.want)
+		}
+		r.Close()
+	}
+}

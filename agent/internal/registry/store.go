@@ -216,7 +216,11 @@ func (f *stateFile) read() (st storedState, err error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return storedState{}, nil
 	}
-	if err == nil && !f.writtenByThisHost(st) {
+	switch {
+	case err != nil, f.writtenByThisHost(st):
+	case f.onAnotherMachine():
+		err = copiedError{original: text.Clip(st.Node)}
+	default:
 		err = fmt.Errorf("belongs to the member %s, but this agent is called %s (if it is the same host, set \"name: %[1]s\" and restart the agent)", text.Clip(st.Node), text.Clip(f.memberName))
 	}
 	f.unusable = err != nil

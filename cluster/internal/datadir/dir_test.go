@@ -23,6 +23,7 @@ func sample() Contents {
 		Self: 0x0123456789abcdef,
 		Prev: 0x0123456789abcdee,
 		Addr: netip.MustParseAddrPort("10.0.0.2:7946"),
+		Host: Host{Name: "d", Machine: "9f86d081"},
 		Peers: []Peer{
 			{Name: "a", Instance: 0x0123456789abcde0, Addr: netip.MustParseAddrPort("10.0.0.1:7946"), State: "alive"},
 			{Name: "b.example", Instance: 0x0123456789abcde1, Addr: netip.MustParseAddrPort("[2001:db8::1]:7947"), State: "failed", Absent: time.Hour},
@@ -156,8 +157,8 @@ func TestDirSetsABadFileAside(t *testing.T) {
 		{"empty", "", "is damaged", "delete that file"},
 		{"truncated", string(good[:len(good)/2]), "is damaged", "delete that file"},
 		{"edited", strings.Replace(string(good), "10.0.0.1", "10.0.0.9", 1), "checksum", "delete that file"},
-		{"no version", strings.Replace(string(good), `"version": 3`, `"version": 0`, 1), "no version", "delete that file"},
-		{"version edited", strings.Replace(string(good), `"version": 3`, `"version": 7`, 1), "checksum", "delete that file"},
+		{"no version", strings.Replace(string(good), `"version": 4`, `"version": 0`, 1), "no version", "delete that file"},
+		{"version edited", strings.Replace(string(good), `"version": 4`, `"version": 7`, 1), "checksum", "delete that file"},
 		{"huge", strings.Repeat(" ", maxFileBytes) + string(good), "is damaged", "delete that file"},
 		{"other", `[1,2,3]`, "is damaged", "delete that file"},
 		{"zeroes", strings.Repeat("\x00", 4096), "is damaged", "delete that file"},

@@ -20,7 +20,7 @@ var update = flag.Bool("update", false, "write the golden files anew")
 // The encoding must match the golden file. If the format changes, other versions must still be able
 // to read it, and the package comment must describe the change.
 func TestFormatMatchesGoldenFile(t *testing.T) {
-	golden := filepath.Join("testdata", "members-v3.json")
+	golden := filepath.Join("testdata", "members-v4.json")
 	got, err := encode(sample())
 	if err != nil {
 		t.Fatal(err)
@@ -51,6 +51,7 @@ func TestFormatReadsVersion1(t *testing.T) {
 	want := sample()
 	want.Prev = 0
 	want.Addr = netip.AddrPort{}
+	want.Host = Host{}
 	for i := range want.Peers {
 		want.Peers[i].Absent = 0
 	}
@@ -66,6 +67,19 @@ func TestFormatReadsVersion2(t *testing.T) {
 	}
 	want := sample()
 	want.Addr = netip.AddrPort{}
+	want.Host = Host{}
+	if c, skipped, err := decode(data); err != nil || skipped != 0 || !reflect.DeepEqual(c, want) {
+		t.Errorf("decode() = %+v, %d skipped, %v\nwant %+v", c, skipped, err, want)
+	}
+}
+
+func TestFormatReadsVersion3(t *testing.T) {
+	data, err := os.ReadFile(filepath.Join("testdata", "members-v3.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := sample()
+	want.Host = Host{}
 	if c, skipped, err := decode(data); err != nil || skipped != 0 || !reflect.DeepEqual(c, want) {
 		t.Errorf("decode() = %+v, %d skipped, %v\nwant %+v", c, skipped, err, want)
 	}
@@ -74,7 +88,7 @@ func TestFormatReadsVersion2(t *testing.T) {
 // In a file from a newer version, unknown fields and an unparsable peer are skipped. The rest is
 // loaded.
 func TestFormatReadsANewerVersion(t *testing.T) {
-	const payload = `{"self":"0123456789abcdef","prev":{"of":"another shape"},"addr":[],"epoch":9,"peers":[
+	const payload = `{"self":"0123456789abcdef","prev":{"of":"another shape"},"addr":[],"host":7,"epoch":9,"peers":[
 		{"name":"a","instance":"0123456789abcde0","addr":"10.0.0.1:7946","state":"resting","absent":60,"zone":"x"},
 		{"name":"b","instance":"0123456789abcde1","addr":["10.0.0.2:7946","10.1.0.2:7946"]}
 	]}`
