@@ -102,17 +102,44 @@ func TestCloneJoinsOnlyTheClusterOfItsSeeds(t *testing.T) {
 	})
 }
 
-func TestClonesAtTheirOriginalsAddressesReuniteWithoutALiveSeed(t *testing.T) {
+// All hosts are recreated from their disks, and draw their addresses from the same pool.
+func TestClonesOfAllHostsReuniteWithoutALiveSeed(t *testing.T) {
+	for situation, tt := range map[string]struct {
+		addrs [2]int
+		delay time.Duration // between the two starts
+	}{
+		"same addresses":          {[2]int{0, 1}, 0},
+		"swapped addresses":       {[2]int{1, 0}, 0},
+		"swapped, and one later":  {[2]int{1, 0}, 4 * time.Second},
+		"one has another address": {[2]int{0, 2}, 0},
+	} {
+		t.Run(situation, func(t *testing.T) {
+			inWorld(t, func(t *testing.T, w *world) {
+				var disks [2]memfs.FS
+				a := w.start("a", 0, inDir(&disks[0]), onMachine("a"))
+				b := w.start("b", 1, inDir(&disks[1]), onMachine("b"), seeds(0))
+				w.awaitConverged(5*time.Second, a, b)
+				time.Sleep(time.Second)
+				crash(a, b)
+				c := w.start("c", tt.addrs[0], inDir(&disks[0]), onMachine("c"), seeds(deadSeed))
+				time.Sleep(tt.delay)
+				w.start("d", tt.addrs[1], inDir(&disks[1]), onMachine("d"), seeds(deadSeed))
+				time.Sleep(10 * time.Second)
+				wantKnownMembers(t, c, "c:alive d:alive")
+			})
+		})
+	}
+}
+
+// An autoscaling group reuses addresses, so a clone may get that of a member in its image.
+func TestCloneAtARetiredMembersAddressDoesNotReplaceItsOriginal(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
-		var disks [2]memfs.FS
-		a := w.start("a", 0, inDir(&disks[0]), onMachine("a"))
-		b := w.start("b", 1, inDir(&disks[1]), onMachine("b"), seeds(0))
-		w.awaitConverged(5*time.Second, a, b)
-		time.Sleep(time.Second)
-		crash(a, b)
-		c := w.start("c", 0, inDir(&disks[0]), onMachine("c"), seeds(deadSeed))
-		w.start("d", 1, inDir(&disks[1]), onMachine("d"), seeds(deadSeed))
-		time.Sleep(10 * time.Second)
-		wantKnownMembers(t, c, "c:alive d:alive")
+		retired, original, image := startAndImage(t, w, "m")
+		other := w.start("other", 2, seeds(0))
+		w.awaitConverged(5*time.Second, retired, original, other)
+		crash(retired, original)
+		clone := w.start("clone", 0, inDir(image), onMachine("n"), seeds(2))
+		time.Sleep(2 * time.Minute)
+		wantKnownMembers(t, clone, "clone:alive original:failed other:alive")
 	})
 }

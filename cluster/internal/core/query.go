@@ -155,7 +155,7 @@ func (c *Core) MembersToRemember() []RememberedMember {
 
 // UsesCopiedMembers reports whether the local member is a clone that has not joined yet, and still
 // remembers members of its original.
-func (c *Core) UsesCopiedMembers() bool { return c.cfg.Cloned && len(c.reconnector.unseen()) > 0 }
+func (c *Core) UsesCopiedMembers() bool { return c.cfg.CloneOf != 0 && len(c.reconnector.unseen()) > 0 }
 
 // IsUsableAddr reports whether addr can be the address of another host. It is used to validate
 // addresses from untrusted senders.
