@@ -159,13 +159,13 @@ func (src consulSource) instance(e *catalog.Endpoint) consul.Instance {
 	return i
 }
 
-// output says why e is unhealthy, or where to look. It leaves out the output of checks, which can
+// output says why e is unhealthy, and where to look. It leaves out the output of checks, which can
 // differ each time and would wake blocking queries.
 func (src consulSource) output(e *catalog.Endpoint) string {
 	if !e.Unhealthy() {
 		return ""
 	}
-	hint := describe.HealthCause(e.Member.Name, nil)
+	hint := describe.HealthCause(e.Member.Name, e.Service.HealthCause, nil)
 	if !e.Member.Self {
 		return hint
 	}

@@ -67,7 +67,7 @@ func apiMember(m cluster.Member, now, asOf time.Time) api.Member {
 	for _, s := range m.Services {
 		svc := api.Service{
 			ID: s.Key(), Name: s.Name, Addr: s.Addr, Port: s.Port, Tags: s.Tags, Weight: max(s.Weight, 1), Health: api.ServiceHealth(s.Health), Meta: s.Meta,
-			Draining: s.Draining, DrainReason: s.DrainReason,
+			Draining: s.Draining, DrainReason: s.DrainReason, HealthCause: s.HealthCause,
 		}
 		if svc.Addr == "" {
 			svc.Addr = m.Addr.Addr().String()

@@ -112,10 +112,18 @@ func (r record) validate() error {
 }
 
 // encodeRecord returns the JSON of the local record, or an error if it is too large. If space is
-// short, it first omits the drain reasons of services and the human-readable reasons why election
-// candidates are ineligible.
+// short, it first omits the health causes, and then the drain reasons of services and the
+// human-readable reasons why election candidates are ineligible.
 func encodeRecord(r record) ([]byte, error) {
 	b, err := json.Marshal(r.body())
+	hasCause := func(s Service) bool { return s.HealthCause != "" }
+	if err == nil && len(b) > wire.MaxRecord && slices.ContainsFunc(r.Services, hasCause) {
+		r.Services = slices.Clone(r.Services)
+		for i := range r.Services {
+			r.Services[i].HealthCause = ""
+		}
+		b, err = json.Marshal(r.body())
+	}
 	if err == nil && len(b) > wire.MaxRecord {
 		r.Services = slices.Clone(r.Services)
 		for i := range r.Services {
@@ -135,7 +143,8 @@ func encodeRecord(r record) ([]byte, error) {
 }
 
 // decodeRecord parses the record of another member. Its error is short, however many fields are
-// invalid. A service with an unknown health state, from a later version, counts as unchecked.
+// invalid. A service with an unknown health state, from a later version, counts as unchecked. An
+// invalid health cause is dropped.
 func decodeRecord(b []byte) (record, error) {
 	var body recordBody
 	if len(b) > wire.MaxRecord {
@@ -150,6 +159,10 @@ func decodeRecord(b []byte) (record, error) {
 		s := &r.Services[i]
 		if !knownHealth(s.Health) {
 			s.Health = ""
+		}
+		unhealthy := s.Health == "warning" || s.Health == "critical"
+		if !unhealthy || validateHealthCause(s.HealthCause) != nil {
+			s.HealthCause = ""
 		}
 		if long, ok := body.LongTags[s.Key()]; ok {
 			s.Tags = joinTags(s.Tags, long)

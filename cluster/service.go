@@ -24,6 +24,9 @@ type Service struct {
 	Weight int               `json:"weight,omitempty"` // 0 counts as 1
 	Health string            `json:"health,omitempty"` // passing, warning, critical, or "" if unchecked
 	Meta   map[string]string `json:"meta,omitempty"`
+	// HealthCause tells people why Health is warning or critical, in at most 64 bytes, such as
+	// "HTTP 503". It is not gossiped if the record would be too large with it.
+	HealthCause string `json:"health_cause,omitempty"`
 	// TaggedAddresses are further addresses by name, for clients that choose one themselves.
 	// Members of v0.3.0 do not see them, nor tags of more than 255 bytes.
 	TaggedAddresses map[string]TaggedAddress `json:"tagged_addresses,omitempty"`
@@ -80,6 +83,7 @@ const (
 	maxTaggedAddresses  = 64
 	maxWeight           = 1000
 	maxDrainReasonBytes = 200 // bytes
+	maxHealthCauseBytes = 64
 )
 
 // fieldError is an error in one field of a Service, or in one tag.
@@ -117,6 +121,9 @@ func validateServices(services []Service) error {
 		}
 		if !knownHealth(s.Health) {
 			bad("health", "health %q: want passing, warning or critical", text.Safe(s.Health))
+		}
+		if err := validateHealthCause(s.HealthCause); err != nil {
+			bad("health_cause", "its health cause %v", err)
 		}
 		if len(s.Tags) > maxServiceTags {
 			bad("tags", "%d tags, but the limit is %d", len(s.Tags), maxServiceTags)
@@ -185,6 +192,13 @@ func ValidateReason(s string) error {
 		return fmt.Errorf("the drain reason has %s that cannot be printed, remove it", text.NameUnprintable(s))
 	}
 	return nil
+}
+
+func validateHealthCause(cause string) error {
+	if cause == "" {
+		return nil
+	}
+	return validateText(cause, maxHealthCauseBytes)
 }
 
 func knownHealth(h string) bool {

@@ -78,6 +78,10 @@ type ServiceInstance struct {
 
 	DrainReason string `json:"drain_reason"` // the human-readable reason for the drain
 
+	// HealthCause tells people why the health is warning or critical, such as "HTTP 503". It may be
+	// absent, and its wording may change.
+	HealthCause string `json:"health_cause,omitempty"`
+
 	// Damped is set if only the flap damping of its host keeps it out of rotation. It is eligible
 	// if no other instance is. A client that filters the list should use it if no other is left.
 	// An instance on the agent's own host is treated so whenever that host is suspect, and

@@ -84,6 +84,10 @@ type Service struct {
 	// Draining says that it gets no new requests, but still works on old ones.
 	Draining    bool   `json:"draining"`
 	DrainReason string `json:"drain_reason"` // the human-readable reason for the drain
+
+	// HealthCause tells people why the health is warning or critical, such as "HTTP 503". It may be
+	// absent, and its wording may change.
+	HealthCause string `json:"health_cause,omitempty"`
 }
 
 // Next answers GET /v1/next: the picked peers.

@@ -27,7 +27,7 @@ var (
 type Config struct {
 	// Dial connects to a target. Default: net.Dialer.DialContext.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// OnChange is called after the health of a check of the service called name has
+	// OnChange is called after the health or cause of a check of the service called name has
 	// changed, from several goroutines. It must not block for long and must not call
 	// Close. Default: none.
 	OnChange func(name string)
@@ -47,6 +47,7 @@ type Status struct {
 	Kind, Target string
 	Health       string
 	Output       string        // the reason, in one line
+	Cause        string        // the reason as a fixed phrase; empty while passing, and before the first result
 	Since        time.Time     // when Health last changed
 	Checked      time.Time     // when the last result came; zero before the first
 	Took         time.Duration // the duration of the last probe
@@ -79,6 +80,7 @@ type check struct {
 
 	status    Status
 	streak    int // consecutive results better than status.Health; negative if they are worse
+	causes    causeStreak
 	recovery  recovery
 	passBegan time.Time // when the latest probe started; zero unless it passed
 }
@@ -222,7 +224,9 @@ func (c *Checker) applyReport(name string, index int, health, output string, at 
 		if !at.IsZero() && outdated {
 			continue
 		}
-		if chk.setHealth(health, output) {
+		healthChanged := chk.setHealth(health, output)
+		causeChanged := chk.causes.update(&chk.status, result{health, causeReported, output}, healthChanged)
+		if healthChanged || causeChanged {
 			changed = append(changed, chk)
 		}
 		// Subtracting the age keeps the monotonic clock reading, so a step of the wall clock has no
@@ -352,27 +356,29 @@ func (c *Checker) firstProbeWindow() time.Duration {
 func (c *Checker) runProbe(chk *check, atOnce bool) (recordedAt time.Time) {
 	began := time.Now()
 	var recordedOutput string
-	record := func(health, output string) {
-		c.recordResult(chk, health, output, time.Since(began), atOnce)
+	record := func(res result) {
+		c.recordResult(chk, res, time.Since(began), atOnce)
 		recordedAt = time.Now()
-		recordedOutput = output
+		recordedOutput = res.output
 	}
-	health, output := c.probe(chk.ctx, chk.spec, record)
+	res := c.probe(chk.ctx, chk.spec, record)
 	if recordedAt.IsZero() {
-		record(health, output)
+		record(res)
 		return recordedAt
 	}
 	// The probe has already recorded an early result. Recording it again would count it twice
 	// toward Rise or Fall, so only the output is updated.
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	chk.status.Output = strings.Replace(chk.status.Output, recordedOutput, output, 1)
+	chk.status.Output = strings.Replace(chk.status.Output, recordedOutput, res.output, 1)
 	return recordedAt
 }
 
-// recordResult records the result of a probe, and reports a change of health. With atOnce, Rise
-// does not apply.
-func (c *Checker) recordResult(chk *check, health, output string, took time.Duration, atOnce bool) {
+// recordResult records the result of a probe, and reports a change of health or cause. With
+// atOnce, Rise does not apply.
+func (c *Checker) recordResult(chk *check, res result, took time.Duration, atOnce bool) {
+	health := res.health
+	output := res.output
 	c.mu.Lock()
 	if chk.ctx.Err() != nil {
 		c.mu.Unlock()
@@ -385,6 +391,7 @@ func (c *Checker) recordResult(chk *check, health, output string, took time.Dura
 	if !changed && atOnce {
 		changed = chk.setHealth(health, output)
 	}
+	causeChanged := chk.causes.update(&chk.status, res, changed)
 	chk.recovery.observe(health, changed && better)
 	if first && health != Passing {
 		chk.recovery.allow(added)
@@ -399,7 +406,7 @@ func (c *Checker) recordResult(chk *check, health, output string, took time.Dura
 		c.cfg.OnPass(chk.service, began)
 	}
 	switch {
-	case changed:
+	case changed, causeChanged:
 		c.notifyChange(chk, health, output)
 	case first: // log the first result even if it equals the initial health
 		c.log(chk, health, output)
@@ -444,7 +451,10 @@ func (c *Checker) watchTTL(chk *check) {
 		// Report may have been called just now, while the timer fired.
 		expired := chk.ctx.Err() == nil && (chk.status.Checked.IsZero() || time.Since(chk.status.Checked) >= chk.spec.TTL)
 		changed := expired && chk.status.Health != Critical
+		causeChanged := expired && chk.status.Cause != causeTTLExpired
 		if expired {
+			chk.status.Cause = causeTTLExpired // at once, because no further result will confirm it
+			chk.causes = causeStreak{}
 			chk.status.Output = output
 		}
 		if changed {
@@ -452,7 +462,7 @@ func (c *Checker) watchTTL(chk *check) {
 			chk.status.Since = time.Now()
 		}
 		c.mu.Unlock()
-		if changed {
+		if changed || causeChanged {
 			c.notifyChange(chk, Critical, output)
 		}
 	}

@@ -271,6 +271,7 @@ func TestTTLCheckFailsWithoutReports(t *testing.T) {
 func TestSilentTargetsDelayNoOtherCheck(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		web := &fakeTarget{serve: func(net.Conn) {}}
+		var changed sync.Map
 		c := checks.Start(checks.Config{
 			Dial: func(ctx context.Context, network, addr string) (net.Conn, error) {
 				if addr == "10.0.0.2:80" {
@@ -280,8 +281,9 @@ func TestSilentTargetsDelayNoOtherCheck(t *testing.T) {
 				return nil, ctx.Err()
 			},
 			OnChange: func(name string) {
-				if name != "web" {
-					t.Errorf("OnChange was called for %s, want only the service \"web\"", name)
+				_, repeated := changed.LoadOrStore(name, true)
+				if name != "web" && repeated {
+					t.Errorf("OnChange was called again for %s, want one call for its first cause", name)
 				}
 			},
 		})

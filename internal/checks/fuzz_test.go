@@ -91,7 +91,8 @@ func checkHTTP(t *testing.T, answer []byte) {
 	c := &Checker{cfg: Config{Dial: func(context.Context, string, string) (net.Conn, error) {
 		return cannedConn{answer: bytes.NewReader(answer)}, nil
 	}}}
-	health, output := c.probe(context.Background(), Spec{HTTP: "http://target/", Timeout: time.Hour}, func(string, string) {})
+	res := c.probe(context.Background(), Spec{HTTP: "http://target/", Timeout: time.Hour}, func(result) {})
+	health, output := res.health, res.output
 	wronglyPasses := health == Passing && !status2xx.Match(answer)
 	if wronglyPasses || !allowedOutput.MatchString(output) {
 		t.Errorf("probe with the response %q = %s, %q, want passing only for 2xx, and no text from the target", answer, health, output)
@@ -100,10 +101,11 @@ func checkHTTP(t *testing.T, answer []byte) {
 
 // checkGRPC verifies that only SERVING with gRPC status 0 passes.
 func checkGRPC(t *testing.T, body []byte, status string) {
-	health, output := grpcHealth(&http.Response{
+	res := grpcHealth(&http.Response{
 		StatusCode: http.StatusOK,
 		Header:     http.Header{"Content-Type": {"application/grpc"}}, Trailer: http.Header{"Grpc-Status": {status}},
 	}, body, "web")
+	health, output := res.health, res.output
 	n, ok := servingStatus(body)
 	if want := ok && n == 1 && len(body) <= maxReply && status != "" && strings.Trim(status, "0") == ""; want != (health == Passing) {
 		t.Errorf("grpcHealth(%q, status %q) = %s, %q, want passing = %v", body, status, health, output, want)

@@ -29,7 +29,7 @@ func grpcFrame(msg []byte) []byte {
 const maxReply = 1 << 10
 
 // probeGRPC calls grpc.health.v1.Health/Check on the target.
-func (c *Checker) probeGRPC(ctx context.Context, s Spec) (health, output string, err error) {
+func (c *Checker) probeGRPC(ctx context.Context, s Spec) (res result, err error) {
 	hostport, service, _ := strings.Cut(s.GRPC, "/")
 	var msg []byte // HealthCheckRequest{service}
 	if service != "" {
@@ -49,19 +49,20 @@ func (c *Checker) probeGRPC(ctx context.Context, s Spec) (health, output string,
 	req.Body = io.NopCloser(bytes.NewReader(grpcFrame(msg)))
 	err = c.send(s, req, func(resp *http.Response) error {
 		body, err := io.ReadAll(io.LimitReader(resp.Body, maxReply+1))
-		health, output = grpcHealth(resp, body, service)
+		res = grpcHealth(resp, body, service)
 		return err
 	})
-	return health, output, err
+	return res, err
 }
 
-// grpcHealth converts the response to a check of service into a health and an output line.
-func grpcHealth(resp *http.Response, body []byte, service string) (health, output string) {
+// grpcHealth converts the response to a check of service into a result.
+func grpcHealth(resp *http.Response, body []byte, service string) result {
 	switch {
 	case resp.StatusCode != http.StatusOK:
-		return Critical, fmt.Sprintf("the target is not a gRPC server, or a proxy cannot reach it: it answers HTTP %d", resp.StatusCode)
+		output := fmt.Sprintf("the target is not a gRPC server, or a proxy cannot reach it: it answers HTTP %d", resp.StatusCode)
+		return result{Critical, httpCause(resp.StatusCode), output}
 	case len(body) > maxReply || !strings.HasPrefix(resp.Header.Get("Content-Type"), "application/grpc"):
-		return Critical, "the target is not a gRPC server"
+		return result{Critical, causeProtocol, "the target is not a gRPC server"}
 	}
 	status := resp.Trailer.Get("Grpc-Status")
 	if status == "" {
@@ -69,25 +70,25 @@ func grpcHealth(resp *http.Response, body []byte, service string) (health, outpu
 	}
 	switch code, err := strconv.ParseUint(status, 10, 8); {
 	case err != nil:
-		return Critical, "the target is not a gRPC server"
+		return result{Critical, causeProtocol, "the target is not a gRPC server"}
 	case code == 5: // NOT_FOUND
-		return Critical, fmt.Sprintf("the gRPC server does not know the service %q", service)
+		return result{Critical, causeGRPC, fmt.Sprintf("the gRPC server does not know the service %q", service)}
 	case code == 12: // UNIMPLEMENTED
-		return Critical, "the gRPC server has no health service"
+		return result{Critical, causeGRPC, "the gRPC server has no health service"}
 	case code == 7, code == 16: // PERMISSION_DENIED, UNAUTHENTICATED
-		return Critical, fmt.Sprintf("the gRPC server answers with status %d: set its credentials in the check's header field", code)
+		return result{Critical, causeGRPC, fmt.Sprintf("the gRPC server answers with status %d: set its credentials in the check's header field", code)}
 	case code != 0:
-		return Critical, fmt.Sprintf("the gRPC server answers with status %d", code)
+		return result{Critical, causeGRPC, fmt.Sprintf("the gRPC server answers with status %d", code)}
 	}
 	switch n, ok := servingStatus(body); {
 	case !ok:
-		return Critical, "the target is not a gRPC health service"
+		return result{Critical, causeProtocol, "the target is not a gRPC health service"}
 	case n == 1: // SERVING
-		return Passing, "serving"
+		return result{health: Passing, output: "serving"}
 	case n == 2: // NOT_SERVING
-		return Critical, "not serving"
+		return result{Critical, causeNotServing, "not serving"}
 	default:
-		return Critical, fmt.Sprintf("serving status %d", n)
+		return result{Critical, causeNotServing, fmt.Sprintf("serving status %d", n)}
 	}
 }
 

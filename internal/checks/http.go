@@ -28,10 +28,10 @@ const (
 
 // probeHTTP performs an HTTP check, and follows redirects. It calls onEarlyResult if the body of
 // the final response takes longer than bodyWait.
-func (c *Checker) probeHTTP(ctx context.Context, s Spec, onEarlyResult func(health, output string)) (health, output string, err error) {
+func (c *Checker) probeHTTP(ctx context.Context, s Spec, onEarlyResult func(result)) (res result, err error) {
 	u, err := url.Parse(s.HTTP)
 	if err != nil {
-		return "", "", err
+		return result{}, err
 	}
 	method := cmp.Or(strings.ToUpper(s.Method), http.MethodGet)
 	for redirects := 0; ; redirects++ {
@@ -40,25 +40,26 @@ func (c *Checker) probeHTTP(ctx context.Context, s Spec, onEarlyResult func(heal
 		err := c.send(s, req, func(resp *http.Response) error {
 			code = resp.StatusCode
 			var hint string
-			health, hint, u = s.classifyResponse(req, resp, redirects)
+			res.health, hint, u = s.classifyResponse(req, resp, redirects)
+			res.cause = httpCause(code)
 			status := fmt.Sprintf("answers %d %s", code, http.StatusText(code))
 			unfinished := status + ", but does not finish the body" + hint
 			bodyErr := discardBody(resp.Body, func() {
 				if u == nil {
-					onEarlyResult(health, unfinished)
+					onEarlyResult(result{res.health, res.cause, unfinished})
 				}
 			})
-			output = status + hint
+			res.output = status + hint
 			if bodyErr != nil {
-				output = unfinished
+				res.output = unfinished
 			}
 			return nil
 		})
 		if err != nil {
-			return "", "", err
+			return result{}, err
 		}
 		if u == nil {
-			return health, output, nil
+			return res, nil
 		}
 		if code != http.StatusTemporaryRedirect && code != http.StatusPermanentRedirect && method != http.MethodHead {
 			method = http.MethodGet
@@ -146,7 +147,7 @@ func roundTripHTTP1(conn net.Conn, req *http.Request, read func(*http.Response) 
 	limit := &io.LimitedReader{R: conn, N: maxResponseHeader}
 	r := bufio.NewReader(limit)
 	if start, _ := r.Peek(len("HTTP/")); !strings.HasPrefix("HTTP/", string(start)) {
-		return probeError("the target does not speak HTTP")
+		return probeErrorf(causeProtocol, "the target does not speak HTTP")
 	}
 	for {
 		resp, err := http.ReadResponse(r, req)

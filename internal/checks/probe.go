@@ -20,42 +20,48 @@ const maxResponseHeader = 64 << 10
 
 // probeError is an error whose text is safe to show as a check's output: it contains no data from
 // the target, except from its certificate.
-type probeError string
+type probeError struct{ cause, output string }
 
-func (e probeError) Error() string { return string(e) }
+func (e probeError) Error() string { return e.output }
 
-func probeErrorf(format string, a ...any) error { return probeError(fmt.Sprintf(format, a...)) }
+func probeErrorf(cause, format string, a ...any) error {
+	return probeError{cause, fmt.Sprintf(format, a...)}
+}
+
+// result is the outcome of one probe or report. Its cause is ignored if it is passing.
+type result struct{ health, cause, output string }
 
 // probe checks a target once, and returns within s.Timeout. If the health is known long before the
 // probe ends, probe first passes it to onEarlyResult, once.
-func (c *Checker) probe(ctx context.Context, s Spec, onEarlyResult func(health, output string)) (health, output string) {
+func (c *Checker) probe(ctx context.Context, s Spec, onEarlyResult func(result)) result {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
+	var res result
 	var err error
 	switch {
 	case s.HTTP != "":
-		health, output, err = c.probeHTTP(ctx, s, onEarlyResult)
+		res, err = c.probeHTTP(ctx, s, onEarlyResult)
 	case s.GRPC != "":
-		health, output, err = c.probeGRPC(ctx, s)
+		res, err = c.probeGRPC(ctx, s)
 	default:
-		health, output, err = c.probeTCP(ctx, s)
+		res, err = c.probeTCP(ctx, s)
 	}
 	switch {
 	case err == nil:
-		return health, output
+		return res
 	case ctx.Err() != nil:
-		return Critical, fmt.Sprintf("no answer within %v", s.Timeout)
+		return result{Critical, causeTimeout, fmt.Sprintf("no answer within %v", s.Timeout)}
 	}
-	return Critical, describeError(err)
+	return result{Critical, errorCause(err), describeError(err)}
 }
 
-func (c *Checker) probeTCP(ctx context.Context, s Spec) (health, output string, err error) {
+func (c *Checker) probeTCP(ctx context.Context, s Spec) (result, error) {
 	conn, err := c.cfg.Dial(ctx, "tcp", s.TCP)
 	if err != nil {
-		return "", "", err
+		return result{}, err
 	}
 	conn.Close()
-	return Passing, "accepts connections", nil
+	return result{health: Passing, output: "accepts connections"}, nil
 }
 
 // newRequest returns a request for u with the headers of s. defaults supplies the headers that s
@@ -121,9 +127,9 @@ func (c *Checker) send(s Spec, req *http.Request, read func(*http.Response) erro
 		return err
 	}
 	if s.GRPC != "" {
-		return probeError(describeError(err) + "; if it speaks TLS, set grpc_use_tls")
+		return probeError{errorCause(err), describeError(err) + "; if it speaks TLS, set grpc_use_tls"}
 	}
-	return probeError(describeError(err) + useHTTPSHint)
+	return probeError{errorCause(err), describeError(err) + useHTTPSHint}
 }
 
 // roundTripHTTP2 sends req over conn, with or without TLS.

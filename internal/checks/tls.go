@@ -31,7 +31,7 @@ func (s Spec) handshake(ctx context.Context, conn net.Conn, host string) (*tls.C
 		return nil, s.explainTLS(err)
 	}
 	if s.GRPC != "" && secure.ConnectionState().NegotiatedProtocol != "h2" {
-		return nil, probeError("the target is not a gRPC server: it does not offer HTTP/2 (ALPN h2)")
+		return nil, probeErrorf(causeProtocol, "the target is not a gRPC server: it does not offer HTTP/2 (ALPN h2)")
 	}
 	return secure, nil
 }
@@ -40,15 +40,15 @@ func (s Spec) handshake(ctx context.Context, conn net.Conn, host string) (*tls.C
 // needs no reload.
 func ReadCAFile(path string) (*x509.CertPool, error) {
 	if fi, err := os.Stat(path); err == nil && (!fi.Mode().IsRegular() || fi.Size() > maxCAFile) { // a pipe would block
-		return nil, probeErrorf("ca_file %q is not a regular file of at most 1 MB", path)
+		return nil, probeErrorf(causeCAFile, "ca_file %q is not a regular file of at most 1 MB", path)
 	}
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, probeErrorf("ca_file %q: %v: the agent's user must be able to read it", path, errors.Unwrap(err))
+		return nil, probeErrorf(causeCAFile, "ca_file %q: %v: the agent's user must be able to read it", path, errors.Unwrap(err))
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(data) {
-		return nil, probeErrorf("ca_file %q has no certificate in PEM format", path)
+		return nil, probeErrorf(causeCAFile, "ca_file %q has no certificate in PEM format", path)
 	}
 	return pool, nil
 }
@@ -62,20 +62,24 @@ func (s Spec) explainTLS(err error) error {
 	var op *net.OpError
 	switch {
 	case errors.As(err, &name) && len(name.Certificate.DNSNames) > 0:
-		return probeErrorf("the certificate is for %.100q, not for %s: set tls_server_name"+orSkip, name.Certificate.DNSNames[0], name.Host)
+		return probeErrorf(causeCertName, "the certificate is for %.100q, not for %s: set tls_server_name"+orSkip, name.Certificate.DNSNames[0], name.Host)
 	case name.Certificate != nil:
-		return probeErrorf("the certificate has no subject alternative name %s: issue a certificate with that name"+orSkip, name.Host)
+		return probeErrorf(causeCertName, "the certificate has no subject alternative name %s: issue a certificate with that name"+orSkip, name.Host)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
-		return probeErrorf("the certificate is valid from %s to %s only: renew it"+orSkip,
+		cause := causeCertExpired
+		if time.Now().Before(invalid.Cert.NotBefore) {
+			cause = causeCertNotYetValid
+		}
+		return probeErrorf(cause, "the certificate is valid from %s to %s only: renew it"+orSkip,
 			invalid.Cert.NotBefore.Format(time.RFC3339), invalid.Cert.NotAfter.Format(time.RFC3339))
 	case errors.As(err, &unverified):
-		return probeErrorf("the certificate is not trusted (%.100s): set its CA in ca_file (--check-ca-file)"+orSkip, unverified.Err)
+		return probeErrorf(causeCertUntrusted, "the certificate is not trusted (%.100s): set its CA in ca_file (--check-ca-file)"+orSkip, unverified.Err)
 	case errors.As(err, new(tls.RecordHeaderError)) && s.GRPC != "":
-		return probeError("the target does not speak TLS: remove grpc_use_tls")
+		return probeErrorf(causeTLS, "the target does not speak TLS: remove grpc_use_tls")
 	case errors.As(err, new(tls.RecordHeaderError)):
-		return probeError("the target does not speak TLS: use http://")
+		return probeErrorf(causeTLS, "the target does not speak TLS: use http://")
 	case errors.As(err, &op) && op.Op == "remote error":
 		return err
 	}
-	return probeErrorf("the TLS handshake fails (%.200s): does the target speak TLS 1.2 or later, and does it need tls_server_name?", err)
+	return probeErrorf(causeTLS, "the TLS handshake fails (%.200s): does the target speak TLS 1.2 or later, and does it need tls_server_name?", err)
 }

@@ -63,18 +63,17 @@ func (w *WorkerURL) Spec(shard int) Spec {
 func Probe(ctx context.Context, s Spec) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var health, output string
-	record := func(h, o string) {
-		if health == "" {
-			health = h
-			output = o
+	var first result
+	record := func(res result) {
+		if first.health == "" {
+			first = res
 			cancel() // the rest of the answer does not change the result
 		}
 	}
 	checker := Checker{cfg: Config{Dial: new(net.Dialer).DialContext}}
 	record(checker.probe(ctx, s.withDefaults(), record))
-	if health == Critical {
-		return errors.New(output)
+	if first.health == Critical {
+		return errors.New(first.output)
 	}
 	return nil
 }

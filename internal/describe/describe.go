@@ -84,10 +84,21 @@ func RestartingAgent(state api.State) string {
 }
 
 // HealthCause says why an instance on the host called node is not passing. Only that host has the
-// details in local, so without them HealthCause says where to look.
-func HealthCause(node string, local *api.LocalService) string {
-	if local == nil || local.Check == nil {
-		return "run `peer services --local` on " + node + " to see why"
+// details in local, so without them HealthCause gives the gossiped cause and says where to look.
+func HealthCause(node, cause string, local *api.LocalService) string {
+	switch {
+	case local != nil && local.Check != nil:
+		return cmp.Or(local.Check.Output, "its "+string(local.Check.Kind)+" check gave no reason")
+	case cause != "":
+		return cause + "; run `peer services --local` on " + node + " for details"
 	}
-	return cmp.Or(local.Check.Output, "its "+string(local.Check.Kind)+" check gave no reason")
+	return "run `peer services --local` on " + node + " to see why"
+}
+
+// Health returns the health of i with its cause, if that is known: "critical: HTTP 503".
+func Health(i api.ServiceInstance) string {
+	if i.HealthCause == "" {
+		return string(i.Health)
+	}
+	return string(i.Health) + ": " + i.HealthCause
 }

@@ -184,7 +184,7 @@ func (c *Catalog) withHealthCause(e *Endpoint, why string) string {
 	if e.Member.Self {
 		local = c.cfg.LocalService(e.Service.Key())
 	}
-	return why + ": " + describe.HealthCause(e.Member.Name, local)
+	return why + ": " + describe.HealthCause(e.Member.Name, e.Service.HealthCause, local)
 }
 
 // explainEntry returns the entry for e in an explanation. rank is its position in the order of

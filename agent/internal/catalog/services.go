@@ -86,7 +86,8 @@ func (s *Service) Tags() []string {
 func (c *Catalog) apiInstance(e *Endpoint, selected rotation.Status) api.ServiceInstance {
 	out := api.ServiceInstance{
 		ID: e.Service.Key(), Node: e.Member.Name, Addr: e.Addr(), Port: e.Port(), Tags: e.Service.Tags, Weight: e.Weight(), Health: api.ServiceHealth(e.Service.Health),
-		Meta: e.Service.Meta, State: api.State(e.Member.State), Eligible: e.Status() == selected, Damped: e.isFallback(),
+		HealthCause: e.Service.HealthCause,
+		Meta:        e.Service.Meta, State: api.State(e.Member.State), Eligible: e.Status() == selected, Damped: e.isFallback(),
 		AgentRestarting: e.Restarting, NodeTags: e.Member.Tags, RTTMS: text.Millis(e.Member.RTT()), Self: e.Member.Self,
 	}
 	out.Draining, out.DrainReason = e.Draining()

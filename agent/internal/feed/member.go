@@ -138,6 +138,12 @@ func tagChanges(a, b map[string]string) (out []string) {
 	return out
 }
 
+// sameExceptCause ignores the health cause, because programs act on events and the cause is only for people.
+func sameExceptCause(a, b cluster.Service) bool {
+	a.HealthCause = b.HealthCause
+	return reflect.DeepEqual(a, b)
+}
+
 // serviceChanges describes each difference between the old services a and the new services b.
 func serviceChanges(a, b []cluster.Service) (out []string) {
 	gone := make(map[string]*cluster.Service, len(a)) // by key
@@ -148,7 +154,7 @@ func serviceChanges(a, b []cluster.Service) (out []string) {
 		old := gone[b[i].Key()]
 		s := &b[i]
 		delete(gone, s.Key())
-		if reflect.DeepEqual(old, s) {
+		if old != nil && sameExceptCause(*old, *s) {
 			continue
 		}
 		name := "service " + describe.Instance(s.Name, s.ID)

@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -48,10 +47,11 @@ func (r *Registry) Announcement() Announcement {
 		}
 		s := h.announcedService(e)
 		if len(e.activeChecks()) > 0 {
-			st, _ := r.worstStatus(s.Key())
-			s.Health = cmp.Or(st.Health, checks.Critical)
+			s.Health, s.HealthCause = checks.Summarize(r.CheckStatuses(s.Key()))
 		} else if e.hold != nil {
-			s.Health = e.hold.status().Health
+			st := e.hold.status()
+			s.Health = st.Health
+			s.HealthCause = st.Cause
 		}
 		out.Services = append(out.Services, s)
 	}
@@ -141,8 +141,7 @@ func (a *announcer) announce() bool {
 	a.syncChecks(h, elected.Checks)
 	for _, s := range elected.Instances {
 		if _, checked := elected.Checks[s.ID]; checked {
-			st, _ := r.checks.Status(s.ID)
-			s.Health = cmp.Or(st.Health, checks.Critical)
+			s.Health, s.HealthCause = checks.Summarize(r.checks.Statuses(s.ID))
 		}
 		announcement.Services = append(announcement.Services, s)
 	}

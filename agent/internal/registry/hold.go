@@ -28,6 +28,7 @@ type holdState struct {
 	holders        []holder  // newest first; the definition of the first one is in force
 	since          time.Time // when the first holder arrived or the last one left
 	drainRequested bool      // the definition in force registered the instance as draining
+	released       bool      // the last holder left by calling Release
 }
 
 // A holder is one connection that holds an instance.
@@ -62,6 +63,10 @@ func (hs *holdState) status() checks.Status {
 	if len(hs.holders) == 0 {
 		st.Health = checks.Critical
 		st.Output = "its process has ended"
+		st.Cause = checks.CauseProcessCrashed
+		if hs.released {
+			st.Cause = checks.CauseProcessStopped
+		}
 	}
 	return st
 }
@@ -272,6 +277,7 @@ func (h *hostState) removeHolder(client holder, released bool) (e *entry, evicte
 	e.hold.holders = holders
 	if e.isAbandoned() {
 		e.hold.since = time.Now()
+		e.hold.released = released
 	}
 	_, drainedByOperator := h.overrides.drained(e.Service.Service)
 	drained := drainedByOperator || e.Draining

@@ -81,6 +81,7 @@ func (r *Registry) CheckStatuses(key string) []checks.Status {
 		if warned && st.Health == checks.Passing && st.Kind != string(api.CheckTTL) {
 			all[i].Health = checks.Warning
 			all[i].Output = warning.Cause
+			all[i].Cause = checks.CausePortClosed
 			all[i].Since = warning.Since
 		}
 	}

@@ -223,10 +223,10 @@ func instanceCondition(i api.ServiceInstance) (words []string, kind string) {
 	}
 	switch i.Health {
 	case api.HealthCritical:
-		words = append(words, "critical")
+		words = append(words, describe.Health(i))
 		kind = styleUnhealthy
 	case api.HealthWarning:
-		words = append(words, "warning")
+		words = append(words, describe.Health(i))
 		kind = styleStandby
 	}
 	if !i.Eligible && len(words) == 0 { // the instance's member shares its name with another live member
@@ -246,7 +246,11 @@ func checkFailureReason(service string, i api.ServiceInstance) (reason, command 
 		c := i.Local.Check
 		return strings.TrimSpace(string(c.Kind)+" check "+c.Target) + ": " + cmp.Or(c.Output, "no output"), ""
 	}
-	return "to see why, open the status page on " + i.Node + " or run this there:", hint.Line("peer services --local %s", service)
+	purpose := "to see why"
+	if i.HealthCause != "" {
+		purpose = "for details"
+	}
+	return purpose + ", open the status page on " + i.Node + " or run this there:", hint.Line("peer services --local %s", service)
 }
 
 func weight(i api.ServiceInstance) int { return max(i.Weight, 1) }

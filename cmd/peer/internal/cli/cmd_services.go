@@ -96,7 +96,7 @@ func runServices(inv *invocation) error {
 		}
 		err = inv.Print(f, output.Document{
 			Body: body, ItemsKey: "services", Names: names,
-			FillTable: func(t *output.Table, wide bool) { drawServices(t, doc, wide, local) },
+			FillTable: func(t *output.Table, wide bool) { drawServices(t, doc, wide, local, output.IsTerminal(inv.Stdout)) },
 		})
 	}
 	if err == nil && len(doc.Services) == 0 {
@@ -117,7 +117,8 @@ func runServices(inv *invocation) error {
 	return err
 }
 
-func drawServices(t *output.Table, doc api.Services, wide, local bool) {
+// drawServices shows health causes only on a terminal, because their spaces would shift the columns that a script reads.
+func drawServices(t *output.Table, doc api.Services, wide, local, terminal bool) {
 	head := []string{"SERVICE", "NODE", "ADDR", "HEALTH", "WEIGHT", "TAGS"}
 	if wide {
 		head = append(head, "ELIGIBLE", "STATE", "META")
@@ -130,6 +131,9 @@ func drawServices(t *output.Table, doc api.Services, wide, local bool) {
 		for _, inst := range g.Instances {
 			node := inst.Node
 			health := string(inst.Health)
+			if terminal && !local { // --local shows the full output
+				health = describe.Health(inst)
+			}
 			style := output.Plain
 			if inst.Self {
 				node += " *"

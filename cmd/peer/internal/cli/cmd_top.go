@@ -64,7 +64,7 @@ var topTabs = []struct {
 	}},
 	{"services", func(ctx context.Context, c *api.Client, _ string, t *output.Table) error {
 		s, err := c.Services(ctx, api.ServicesQuery{})
-		drawServices(t, s, false, false)
+		drawServices(t, s, false, false, true)
 		return err
 	}},
 	{"rotation", func(ctx context.Context, c *api.Client, service string, t *output.Table) error {

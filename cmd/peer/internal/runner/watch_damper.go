@@ -128,6 +128,7 @@ func (d *warningDamper) deliverLatest() error {
 	for i, inst := range g.Instances {
 		if wait := time.Until(d.instances[instanceKey{inst.Node, inst.ID}].hiddenUntil); wait > 0 {
 			g.Instances[i].Health = api.HealthPassing
+			g.Instances[i].HealthCause = ""
 			waits = append(waits, wait)
 		}
 	}

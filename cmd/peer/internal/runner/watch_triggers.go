@@ -349,8 +349,8 @@ func followEvents(ctx context.Context, c *api.Client, names []string, start time
 	}
 }
 
-// putService queues a snapshot of a service. Changes of loads, round-trip times and check results
-// do not trigger a run.
+// putService queues a snapshot of a service. Changes of loads, round-trip times, check results and
+// health causes do not trigger a run.
 func (q *triggerQueue) putService(g api.ServiceGroup) error {
 	live := 0
 	significant := make([]api.ServiceInstance, len(g.Instances))
@@ -361,13 +361,14 @@ func (q *triggerQueue) putService(g api.ServiceGroup) error {
 		inst.RTTMS = nil
 		inst.Load = nil
 		inst.Local = nil
+		inst.HealthCause = ""
 		significant[i] = inst
 	}
 	return q.putSnapshot(g, significant, "PEER_WATCH_SERVICE="+g.Name, fmt.Sprintf("PEER_WATCH_LIVE=%d", live))
 }
 
-// putMembers queues a snapshot of the members. Changes of heartbeats and round-trip times do not
-// trigger a run.
+// putMembers queues a snapshot of the members. Changes of heartbeats, round-trip times and health
+// causes do not trigger a run.
 func (q *triggerQueue) putMembers(m api.Members) error {
 	live := 0
 	significant := make([]api.Member, len(m.Members))
@@ -379,6 +380,10 @@ func (q *triggerQueue) putMembers(m api.Members) error {
 		member.HeartbeatAgeMS = 0
 		member.RTTMS = nil
 		member.Flaps = 0
+		member.Services = slices.Clone(member.Services)
+		for j := range member.Services {
+			member.Services[j].HealthCause = ""
+		}
 		significant[i] = member
 	}
 	return q.putSnapshot(m, significant, fmt.Sprintf("PEER_WATCH_LIVE=%d", live))
