@@ -70,6 +70,8 @@ func TestClosedPortSetsInstanceHealthToWarning(t *testing.T) {
 	cause := fmt.Sprint("nothing listens on port ", addr.Port())
 	awaitCause(t, a, cause)
 	awaitText(t, a.ConsulAddr(), "/v1/agent/checks", cause)
+	awaitCause(t, b, "port closed")
+	awaitText(t, b.HTTPAddr(), "/v1/members", `"health_cause":"port closed"`)
 	awaitCause(t, b, "peer services --local")
 	for name, want := range map[string]api.ServiceHealth{"web": api.HealthWarning, "solo": api.HealthPassing, "tolerant": api.HealthPassing} {
 		group, err := client(t, a).Service(t.Context(), name, api.ServicesQuery{})

@@ -85,6 +85,8 @@ var (
 		`(; if it speaks TLS, use https://|; too many redirects|; a check follows redirects on the same host and port only: check the final URL)?$`)
 )
 
+var allowedCause = regexp.MustCompile(`^(HTTP \d{3}|invalid response|connection failed)$`)
+
 // checkHTTP verifies that only a 2xx status passes, and that the output, which every user can read,
 // contains no text from the target.
 func checkHTTP(t *testing.T, answer []byte) {
@@ -93,6 +95,9 @@ func checkHTTP(t *testing.T, answer []byte) {
 	}}}
 	res := c.probe(context.Background(), Spec{HTTP: "http://target/", Timeout: time.Hour}, func(result) {})
 	health, output := res.health, res.output
+	if !allowedCause.MatchString(res.cause) {
+		t.Errorf("cause for the response %q = %q, want a fixed phrase", answer, res.cause)
+	}
 	wronglyPasses := health == Passing && !status2xx.Match(answer)
 	if wronglyPasses || !allowedOutput.MatchString(output) {
 		t.Errorf("probe with the response %q = %s, %q, want passing only for 2xx, and no text from the target", answer, health, output)

@@ -80,7 +80,7 @@ func expectProbe(t *testing.T, s checks.Spec, want ...string) {
 	}
 	st := awaitStatus(t, c, func(st checks.Status) bool { return !st.Checked.IsZero() })
 	for _, w := range want {
-		if got := st.Health + " " + st.Output; !strings.Contains(got, w) {
+		if got := st.Health + " " + st.Output + " [" + st.Cause + "]"; !strings.Contains(got, w) {
 			t.Errorf("probe of %+v:\ngot %q, want it to contain %q", s, got, w)
 		}
 	}
@@ -226,7 +226,7 @@ func TestTLSErrorsNameTheFix(t *testing.T) {
 	expectProbe(t, spec{HTTP: url, CAFile: ca + "x"}, "critical ca_file", "must be able to read it")
 	expectProbe(t, spec{HTTP: url, CAFile: t.TempDir()}, "critical ca_file", "not a regular file")
 	expectProbe(t, spec{HTTP: url, CAFile: writeTempFile(t, "a", "text")}, "critical ca_file", "no certificate")
-	expectProbe(t, spec{HTTP: startServer(t, old, okHandler), TLSServerName: "web", CAFile: oldCA}, "critical", "renew it")
+	expectProbe(t, spec{HTTP: startServer(t, old, okHandler), TLSServerName: "web", CAFile: oldCA}, "critical", "renew it", "[certificate expired]")
 	expectProbe(t, spec{HTTP: startServer(t, nameless, okHandler), TLSServerName: "web", CAFile: namelessCA}, "critical", "no subject alternative name web")
 	expectProbe(t, spec{HTTP: startServer(t, mutual, okHandler), TLSSkipVerify: true}, "critical", "no client certificate")
 	expectProbe(t, spec{HTTP: down, TLSSkipVerify: true}, "critical answers 302", "check the final URL")

@@ -3,6 +3,7 @@ package feed_test
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/peerhq/peer/agent/internal/feed"
@@ -41,6 +42,10 @@ func TestUpdateEventDescribesChangedFields(t *testing.T) {
 			m.Shadowed = true
 		}, "[conflict] b changed: another live member has the same name"},
 		{func(m *cluster.Member) { m.Cause = cluster.CauseUnreachable }, "[] "}, // only the cause changes
+		{func(m *cluster.Member) {
+			m.Services = slices.Clone(m.Services)
+			m.Services[1].HealthCause = "timed out"
+		}, "[] "},
 		{func(m *cluster.Member) {
 			m.Version = "1.1.0"
 			m.Tags = nil

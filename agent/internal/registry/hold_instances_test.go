@@ -208,3 +208,20 @@ func TestAnnouncingRegistersNoInstanceIfConfirmationCannotBeSent(t *testing.T) {
 		s.expect("")
 	})
 }
+
+func TestHealthCauseTellsCrashFromCleanExit(t *testing.T) {
+	for released, want := range map[bool]string{false: "process crashed", true: "process stopped"} {
+		runHolds(t, func(s *holdScenario) {
+			disconnect := s.at("a")
+			s.drain("web-80", true) // keeps a released instance listed
+			if released {
+				held, _ := s.r.Service("web-80")
+				s.r.Release("web", held.hold.holders[0].lease)
+			}
+			disconnect()
+			if got := s.r.Announcement().Services[0].HealthCause; got != want {
+				s.Errorf("health cause = %q, want %q", got, want)
+			}
+		})
+	}
+}

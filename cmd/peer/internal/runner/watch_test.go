@@ -81,3 +81,25 @@ func TestWatchReportsMissedEvents(t *testing.T) {
 		}
 	}
 }
+
+func TestChangeOfHealthCauseTriggersNoRun(t *testing.T) {
+	var service, members triggerQueue
+	keys := map[string]bool{}
+	for _, cause := range []string{"HTTP 503", "timed out"} {
+		if err := service.putService(api.ServiceGroup{Instances: []api.ServiceInstance{{HealthCause: cause}}}); err != nil {
+			t.Fatal(err)
+		}
+		if err := members.putMembers(api.Members{Members: []api.Member{{Services: []api.Service{{HealthCause: cause}}}}}); err != nil {
+			t.Fatal(err)
+		}
+		for _, got := range []trigger{service.peek(), members.peek()} {
+			keys[got.key] = true
+			if !strings.Contains(string(got.body), cause) {
+				t.Errorf("COMMAND's input = %s, want it to contain %q", got.body, cause)
+			}
+		}
+	}
+	if len(keys) != 2 {
+		t.Errorf("trigger keys = %v, want one for the service and one for the members", keys)
+	}
+}
