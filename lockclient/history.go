@@ -26,6 +26,8 @@ type Run struct {
 
 	// StopCause is as in RunReport. Releases up to v0.6.0 do not record it.
 	StopCause StopCause
+	// ForcedStop is as in RunReport. Releases up to v0.9.0 do not record it.
+	ForcedStop ForcedStop
 
 	// KeptExpect and Schedule are the Expect and the Schedule of the last run, up to this one, that
 	// stated an Expect. ForgetSummary clears them.
@@ -140,7 +142,7 @@ func (c *Client) runsOf(ctx context.Context, names []string, perName int) (runs 
 			runs = append(runs, Run{
 				Name: names[i], Node: r.Node, Fence: r.Fence, Started: r.Started, Ended: r.Ended,
 				Outcome: cmp.Or(RunOutcome(r.Outcome), RunRunning), ExitCode: r.ExitCode, Reason: r.Reason, Expect: r.Expect, number: r.Number,
-				KeptExpect: r.KeptExpect, Schedule: r.Schedule, StopCause: StopCause(r.StopCause),
+				KeptExpect: r.KeptExpect, Schedule: r.Schedule, StopCause: StopCause(r.StopCause), ForcedStop: ForcedStop(r.ForcedStop),
 			})
 		}
 	}

@@ -48,6 +48,16 @@ const (
 	StopHung      StopCause = "hung"      // the health check kept failing, which counts as a crash
 )
 
+// A ForcedStop says which work was cut short at the end of a run. It does not affect whether the run
+// counts as a success.
+type ForcedStop string
+
+// The kinds of forced stops. Most runs have none.
+const (
+	ForcedKill       ForcedStop = "killed"     // the command or one of its processes did not stop in time, and got SIGKILL
+	ForcedBackground ForcedStop = "background" // the command exited, and its background processes were stopped
+)
+
 // A RunReport describes a run. The holder of the lock sends it at the run's start, and again at its
 // end. It has durations instead of times, so that all times in the history come from the clock of
 // Redis.
@@ -74,6 +84,9 @@ type RunReport struct {
 	// Schedule is opaque text with which `peer lock` records how it has worked out Expect. Other
 	// programs leave it empty. It is dropped if it has control characters or over 1,000 bytes.
 	Schedule string
+
+	// ForcedStop is set if the command was killed, or if its background processes were stopped.
+	ForcedStop ForcedStop
 }
 
 // ExpectNever as RunReport.Expect marks a job that runs on demand. It is reported neither as
@@ -131,6 +144,8 @@ func (r RunReport) encode(node string) (script.Report, error) {
 		return out, fmt.Errorf("%w: outcome %q: want running, exited, yielded or lost", ErrBadReport, sanitizeRunField(string(outcome)))
 	case !slices.Contains([]StopCause{"", StopInterrupt, StopSignal, StopHung}, r.StopCause):
 		return out, fmt.Errorf("%w: stop cause %q: want interrupt, signal, hung or none", ErrBadReport, sanitizeRunField(string(r.StopCause)))
+	case !slices.Contains([]ForcedStop{"", ForcedKill, ForcedBackground}, r.ForcedStop):
+		return out, fmt.Errorf("%w: forced stop %q: want killed, background or none", ErrBadReport, sanitizeRunField(string(r.ForcedStop)))
 	case r.ExitCode < 0 || r.ExitCode > 255:
 		return out, fmt.Errorf("%w: exit code %d: want 0 to 255", ErrBadReport, r.ExitCode)
 	case r.Age < 0 || r.Lasted < 0 || r.Expect < 0 && r.Expect != ExpectNever:
@@ -145,6 +160,7 @@ func (r RunReport) encode(node string) (script.Report, error) {
 	if outcome != RunRunning {
 		out.Outcome = string(outcome)
 		out.StopCause = string(r.StopCause)
+		out.ForcedStop = string(r.ForcedStop)
 	}
 	if outcome == RunExited {
 		out.ExitCode = strconv.Itoa(r.ExitCode)

@@ -225,3 +225,35 @@ func TestHistoryStoresTheStopCauseOfEachRun(t *testing.T) {
 		t.Errorf("RecordRun with an unknown stop cause = %v, want ErrBadReport", err)
 	}
 }
+
+func TestHistoryStoresTheForcedStopOfEachRun(t *testing.T) {
+	t.Parallel()
+	c := locktest.Started(t, lockclient.Config{URL: "redis://" + miniredis.RunT(t).Addr()})
+	for i, r := range []lockclient.RunReport{
+		{ForcedStop: lockclient.ForcedBackground},
+		{ForcedStop: lockclient.ForcedKill, StopCause: lockclient.StopSignal, Expect: time.Hour, Schedule: "hourly"},
+		{},
+		{ForcedStop: lockclient.ForcedKill},
+	} {
+		r.Name = "job"
+		r.Fence = uint64(i + 1)
+		r.Outcome = lockclient.RunExited
+		recordRun(t, c, r)
+	}
+	if _, err := c.ForgetSummary(t.Context(), "job"); err != nil {
+		t.Fatal(err)
+	}
+	runs, _, err := c.LatestRuns(t.Context(), []string{"job"}, 10)
+	var got []string
+	for _, r := range runs["job"] {
+		got = append(got, fmt.Sprint(r.ForcedStop, ",", r.StopCause, ",", r.Schedule))
+	}
+	want := []string{"killed,,", ",,hourly", "killed,signal,hourly", "background,,"}
+	if err != nil || !slices.Equal(got, want) {
+		t.Errorf("recorded runs = %q, %v, want %q", got, err, want)
+	}
+	err = c.RecordRun(t.Context(), lockclient.RunReport{Name: "job", ForcedStop: "a\tb"})
+	if !errors.Is(err, lockclient.ErrBadReport) {
+		t.Errorf("RecordRun with an unknown forced stop = %v, want ErrBadReport", err)
+	}
+}

@@ -30,6 +30,16 @@ const (
 	StopHung      StopCause = "hung"      // the health check kept failing, which counts as a crash
 )
 
+// ForcedStop says which work was cut short at the end of a run. It does not affect whether the run
+// counts as a success.
+type ForcedStop string
+
+// The kinds of forced stops. Most runs have none.
+const (
+	ForcedKill       ForcedStop = "killed"     // the command or one of its processes did not stop in time, and got SIGKILL
+	ForcedBackground ForcedStop = "background" // the command exited, and its background processes were stopped
+)
+
 // Run is one execution of a command while a lock is held, such as the COMMAND of `peer lock`.
 // Its times are by the Redis server's clock.
 type Run struct {
@@ -46,6 +56,8 @@ type Run struct {
 	// with a stated expectation has it.
 	NextDue  *time.Time `json:"next_due,omitempty"`
 	TimeZone string     `json:"time_zone,omitempty"` // the zone of NextDue, such as Europe/Berlin or UTC+01:00
+	// ForcedStop is set if the command was killed, or if its background processes were stopped.
+	ForcedStop ForcedStop `json:"forced_stop,omitempty"`
 }
 
 // History answers GET /v1/history and /v1/history/{name}.
@@ -98,15 +110,22 @@ type RunReport struct {
 	// Schedule is opaque text with which `peer lock` records how it has worked out ExpectMS. Other
 	// programs leave it out.
 	Schedule string `json:"schedule,omitempty"`
+	// ForcedStop is set if the command was killed, or if its background processes were stopped.
+	ForcedStop ForcedStop `json:"forced_stop,omitempty"`
 }
 
 // RecordRun writes a run under the lock name to the history. A report may be repeated, and the
 // report of a run's start may be left out. Taking a lease without a report records nothing. An agent
-// before v0.6.0 records the run without ExpectMS, and one up to v0.6.0 without Schedule and StopCause.
+// before v0.6.0 records the run without ExpectMS, one up to v0.6.0 without Schedule and StopCause,
+// and one up to v0.9.0 without ForcedStop.
 func (c *Client) RecordRun(ctx context.Context, name string, r RunReport) error {
 	_, err := c.write(ctx, http.MethodPost, "/v1/history/"+PathSegment(name), nil, r, 0)
-	hasNewestFields := r.Schedule != "" || r.StopCause != ""
-	if hasNewestFields && refusesNewFields(err) {
+	if r.ForcedStop != "" && refusesNewFields(err) {
+		r.ForcedStop = ""
+		return c.RecordRun(ctx, name, r)
+	}
+	hasVersion3Fields := r.Schedule != "" || r.StopCause != ""
+	if hasVersion3Fields && refusesNewFields(err) {
 		r.StopCause = ""
 		r.Schedule = ""
 		return c.RecordRun(ctx, name, r)

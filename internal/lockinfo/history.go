@@ -18,6 +18,7 @@ func ReadHistory(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) 
 	seen := map[string]bool{}
 	for i, r := range runs {
 		run := api.Run{Name: r.Name, Node: r.Node, Fence: r.Fence, Started: r.Started, Outcome: api.RunOutcome(r.Outcome), Reason: r.Reason}
+		run.ForcedStop = api.ForcedStop(r.ForcedStop)
 		run.ExpectMS = r.Expect.Milliseconds()
 		if r.KeptExpect == lockclient.ExpectNever {
 			run.ExpectMS = r.KeptExpect.Milliseconds()
@@ -49,6 +50,7 @@ func RunReport(name string, fence uint64, r api.RunReport) lockclient.RunReport 
 		Name: name, Fence: fence, Number: r.Number, Kind: lockclient.RunKind(r.Kind),
 		Age: millis(r.AgeMS), Lasted: millis(r.LastedMS), Expect: millis(r.ExpectMS), Schedule: r.Schedule,
 		Outcome: lockclient.RunOutcome(r.Outcome), ExitCode: r.ExitCode, Reason: r.Reason, StopCause: lockclient.StopCause(r.StopCause),
+		ForcedStop: lockclient.ForcedStop(r.ForcedStop),
 	}
 }
 

@@ -263,6 +263,8 @@ func recordRuns(t *testing.T, p peer, a *agent, env []string) {
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "kept", "--", "true")
 	hung := at(a.await(`POST /v1/locks/hung {"ttl_ms":300000}`).json, "lease")
 	a.ask(fmt.Sprintf(`POST /v1/history/hung {"lease":%q,"outcome":"yielded","stop_cause":"hung"}`, hung))
+	// In version 4 (after v0.9.0), a run can have a forced stop.
+	p.run(t, append(env, "PEER_NAME=b"), "lock", "background", "--", "sh", "-c", "sleep 600 &")
 	lease := at(a.await(`POST /v1/locks/mail%2F0 {"ttl_ms":300000}`).json, "lease")
 	a.await(fmt.Sprintf(`POST /v1/history/mail%%2F0 {"lease":%q,"kind":"shard","age_ms":2000,"lasted_ms":1500,"outcome":"yielded","reason":"é \"drained\""}`, lease))
 	p.spawn(t, append(env, "PEER_NAME=b"), "elect", "--ttl", "5m", "scheduler", "--", "sleep", "600")
@@ -280,7 +282,8 @@ func (f facts) addHistory(a *agent) {
 		return // a release before v0.4.0
 	}
 	for _, run := range runs {
-		f.addValues(fmt.Sprint("run of ", at(run, "name")), run, "node", "fence", "started", "ended", "outcome", "exit_code", "reason", "expect_ms", "next_due", "time_zone")
+		f.addValues(fmt.Sprint("run of ", at(run, "name")), run,
+			"node", "fence", "started", "ended", "outcome", "exit_code", "reason", "expect_ms", "next_due", "time_zone", "forced_stop")
 	}
 	f.add("metrics of runs", runMetric.FindAllString(a.metricsWithRuns(), -1)...)
 }

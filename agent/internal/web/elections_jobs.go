@@ -399,6 +399,8 @@ func runState(r api.Run) string {
 	switch {
 	case runFailed(r):
 		return "failed"
+	case r.ForcedStop == api.ForcedKill:
+		return "warn"
 	case r.Outcome == api.RunYielded:
 		return "left"
 	}
@@ -416,7 +418,7 @@ func (b timelineBuilder) describeRun(p period) string {
 // failed, and when the next run is due.
 func (b timelineBuilder) jobNote(runs []period) string {
 	last := runs[len(runs)-1]
-	note := b.describeRun(last)
+	note := describe.WithForcedStop(b.describeRun(last), last.ForcedStop)
 	if runFailed(last.Run) && len(runs) > 1 {
 		success := "no success in the last " + plural(len(runs), "run")
 		for _, p := range runs {
@@ -463,7 +465,7 @@ func (w window) drawLanes(lanes map[string]Lane, runs []period, sharded bool) []
 	return out
 }
 
-// incidents returns the latest failures, handovers and gaps, newest first. If sharded is true,
+// incidents returns the latest failures, kills, handovers and gaps, newest first. If sharded is true,
 // identical incidents on several shards within a few seconds are merged into one line.
 func (w window) incidents(runs, gaps []period, sharded bool) []Event {
 	type incident struct {
@@ -487,7 +489,7 @@ func (w window) incidents(runs, gaps []period, sharded bool) []Event {
 		all = append(all, e)
 	}
 	for _, p := range runs {
-		if runFailed(p.Run) || p.Outcome == api.RunYielded {
+		if runFailed(p.Run) || p.Outcome == api.RunYielded || p.ForcedStop == api.ForcedKill {
 			add(p, p.end, runState(p.Run), sanitize(p.Node)+" "+describeEnd(p.Run))
 		}
 	}

@@ -26,6 +26,11 @@ func runBetween(name, node string, from, to float64, outcome api.RunOutcome, cod
 	return r
 }
 
+func forced(r api.Run, how api.ForcedStop) api.Run {
+	r.ForcedStop = how
+	return r
+}
+
 func owner(shard int, r api.Run) api.Shard {
 	return api.Shard{Shard: shard, Node: r.Node, Fence: r.Fence, Since: &r.Started}
 }
@@ -116,6 +121,19 @@ suspect a (owns 1, not eligible: exit 3) run:0+50 running:50+50 cross:49+0
 suspect c (disagrees: wants 4 shards)
 11:30:00 a exit 3 (shards 0–1)
 11:30:00 no owner for 30 min (shards 0–1)
+`,
+		},
+		{
+			"a kill, and stopped background processes",
+			api.ShardSet{},
+			[]api.Run{
+				forced(runBetween("backup", "b", 30, 15, api.RunExited, 0, ""), api.ForcedBackground),
+				forced(runBetween("backup", "a", 60, 45, api.RunYielded, 0, "drained"), api.ForcedKill),
+			},
+			`alive backup: exit 0, 15 min ago; its background processes were stopped; from 1 h ago
+warn a (yielded, 45 min ago) run:0+25
+alive b (exit 0, 15 min ago) run:50+25
+11:15:00 a yielded: drained; killed because it did not stop in time
 `,
 		},
 		{

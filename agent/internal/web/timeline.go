@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/describe"
 )
 
 // Bar is an SVG rectangle in a lane, one horizontal track of a timeline. Its position and size are
@@ -94,7 +95,7 @@ func endReason(r api.Run) string {
 	if r.Reason == "" && r.Outcome == api.RunVanished {
 		return "it never reported an end"
 	}
-	return sanitize(r.Reason)
+	return describe.WithForcedStop(sanitize(r.Reason), r.ForcedStop)
 }
 
 func describeEnd(r api.Run) string {

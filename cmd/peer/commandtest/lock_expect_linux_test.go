@@ -92,7 +92,7 @@ func readsAndKeepsADeadline(t *testing.T, release testcluster.Release) {
 	t.Parallel()
 	r := testredis.StartAny(t)
 	old := release.Binary(t)
-	if code := peerLock(t, r, "--expect", "26h", "nightly", "--", "true").start().code(); code != 0 {
+	if code := peerLock(t, r, "--expect", "26h", "nightly", "--", "sh", "-c", "sleep 600 &").start().code(); code != 0 {
 		t.Fatalf("peer lock --expect: exit status %d, want 0", code)
 	}
 	next := peerLock(t, r, "nightly", "--", "true")
@@ -106,6 +106,9 @@ func readsAndKeepsADeadline(t *testing.T, release testcluster.Release) {
 	}
 	runs, _, err := lockClient(t, r).History(t.Context(), lockclient.HistoryQuery{})
 	if len(runs) != 2 || runs[1].Expect != 26*time.Hour || runs[0].KeptExpect != 26*time.Hour || runs[0].Schedule == "" {
-		t.Errorf("History = %+v, %v, want two runs that keep the 26h deadline and the schedule", runs, err)
+		t.Fatalf("History = %+v, %v, want two runs that keep the 26h deadline and the schedule", runs, err)
+	}
+	if runs[1].ForcedStop != lockclient.ForcedBackground || runs[0].ForcedStop != "" {
+		t.Errorf("History = %+v, want a forced stop in the older run only", runs)
 	}
 }

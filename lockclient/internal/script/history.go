@@ -42,6 +42,9 @@ var (
 // ignore and keep them. Their own lines need no rewriting: one with nine fields states a deadline
 // without a schedule, and one with eight keeps the expectation of the run before. A twelfth field,
 // if present, is the cause that stopped the run. It is never copied.
+//
+// In format 4 a thirteenth field, if present, says which work was cut short: "killed" or "background".
+// The twelfth may then be empty. Earlier releases ignore and keep the new field, and it is never copied.
 type History struct {
 	keys []any
 
@@ -89,6 +92,7 @@ type Report struct {
 	Schedule          string
 	Outcome, ExitCode string // empty if there is none
 	StopCause         string
+	ForcedStop        string
 	Node, Reason      string
 }
 
@@ -97,7 +101,7 @@ type Report struct {
 func (h History) Record(r Report) Call {
 	c := h.call(record, r.Name, r.Group, r.Kind, r.Fence, r.Number, r.Age.Milliseconds(), r.Lasted.Milliseconds(),
 		r.Outcome, r.ExitCode, r.Node, r.Reason, h.MaxRuns, h.MaxNames, h.MaxBytes, h.MaxGroups, h.Retention.Milliseconds(),
-		r.Expect.Milliseconds(), r.Schedule, r.StopCause)
+		r.Expect.Milliseconds(), r.Schedule, r.StopCause, r.ForcedStop)
 	c.Args[0] = "eval"
 	c.Args[1] = c.Source
 	c.Source = ""
@@ -155,6 +159,7 @@ type Run struct {
 	Outcome        string
 	ExitCode       int
 	StopCause      string
+	ForcedStop     string
 	Node, Reason   string
 	Expect         time.Duration
 	KeptExpect     time.Duration
@@ -186,6 +191,9 @@ func DecodeRuns(text string) []Run {
 		}
 		if len(f) > 11 {
 			run.StopCause = f[11]
+		}
+		if len(f) > 12 {
+			run.ForcedStop = f[12]
 		}
 		run.KeptExpect = keptExpect
 		run.Schedule = schedule

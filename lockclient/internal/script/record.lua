@@ -7,13 +7,13 @@
 --       7 duration in ms   8 outcome, empty while it runs   9 exit code   10 node   11 reason
 --       12 max runs per name   13 max names   14 max bytes   15 max groups   16 retention in ms
 --       17 ms from the start until the next run is overdue; 0 if not stated, -1 for never   18 schedule
---       19 stop cause, or empty
+--       19 stop cause, or empty   20 forced stop, or empty
 -- Returns 1, or the text of an error. The error is not raised, because the client would conclude
 -- that Redis refuses locks too.
 local name, group, kind, node = ARGV[1], ARGV[2], ARGV[3], ARGV[10]
 local max_runs, max_names, max_bytes = tonumber(ARGV[12]), tonumber(ARGV[13]), tonumber(ARGV[14])
 local max_groups, keep_ms = tonumber(ARGV[15]), tonumber(ARGV[16])
-local expect, stop_cause = ARGV[17], ARGV[19]
+local expect, stop_cause, forced_stop = ARGV[17], ARGV[19], ARGV[20]
 local now, total_bytes
 
 local function format_int(n) return string.format('%.0f', n) end
@@ -174,10 +174,11 @@ local function upsert_run(runs)
   local ended = ARGV[8] == '' and 0 or math.max(started, math.min(now, started + tonumber(ARGV[7])))
   local fields = {ARGV[4], ARGV[5], format_int(started), format_int(ended), ARGV[8], ARGV[9], node, ARGV[11]}
   fields[9] = expectation(runs, index, existing)
-  if stop_cause ~= '' then
+  if stop_cause ~= '' or forced_stop ~= '' then
     fields[9] = fields[9] or '0\t0\t'
     fields[10] = stop_cause
   end
+  if forced_stop ~= '' then fields[11] = forced_stop end
   local run = parse_run(table.concat(fields, '\t'))
   if existing then
     runs[index] = run

@@ -37,6 +37,8 @@ shards. The outcome is one of:
   lost      the lock was lost, and COMMAND was stopped
   vanished  the holder never reported a result, for example after a power loss
 
+It also says if COMMAND had to be killed, or if its background processes were stopped.
+
 Times come from the Redis server's clock and are shown in your time zone; -o wide adds the
 fencing token. Like ` + "`peer locks`" + `, this command asks the agent unless you specify another
 Redis server or key prefix, for example with --redis.
@@ -102,11 +104,12 @@ func runHistory(inv *invocation) error {
 	for _, run := range history.Runs {
 		names = append(names, run.Name)
 	}
+	onTerminal := output.IsTerminal(inv.Stdout)
 	err = inv.Print(f, output.Document{
 		Body:      append(body, '\n'),
 		ItemsKey:  "runs",
 		Names:     names,
-		FillTable: func(t *output.Table, wide bool) { drawHistory(t, history, wide) },
+		FillTable: func(t *output.Table, wide bool) { drawHistory(t, history, wide, onTerminal) },
 	})
 	switch {
 	case err != nil:
@@ -120,9 +123,27 @@ func runHistory(inv *invocation) error {
 		inv.Note("older runs are left out: pass a NAME or a higher --limit")
 	}
 	if f.Kind == "table" || f.Kind == "wide" {
+		if !onTerminal {
+			noteForcedStops(inv, history)
+		}
 		noteDueTimes(inv, history)
 	}
 	return nil
+}
+
+// noteForcedStops names each lock's newest run with each kind of forced stop. It writes to stderr,
+// because scripts may match the reasons in the table.
+func noteForcedStops(inv *invocation, history api.History) {
+	type note struct{ name, clause string }
+	noted := map[note]bool{}
+	for _, run := range history.Runs {
+		n := note{run.Name, describe.ForcedStop(run.ForcedStop)}
+		if n.clause == "" || noted[n] {
+			continue
+		}
+		noted[n] = true
+		inv.Note("%s, started %s on %s: %s", output.Cell(run.Name), run.Started.Local().Format(time.DateTime), output.Cell(run.Node), n.clause)
+	}
 }
 
 // noteDueTimes says when each job is due. It writes to stderr, so that stdout has only the table.
@@ -204,7 +225,7 @@ func forgetByAgent(inv *invocation, name string) error {
 	return err
 }
 
-func drawHistory(t *output.Table, history api.History, wide bool) {
+func drawHistory(t *output.Table, history api.History, wide, onTerminal bool) {
 	row := func(name, node, started, lasted, fence, outcome, reason string) []string {
 		if wide {
 			return []string{name, node, started, lasted, fence, outcome, reason}
@@ -222,6 +243,9 @@ func drawHistory(t *output.Table, history api.History, wide bool) {
 			outcome += fmt.Sprint(" ", *run.ExitCode)
 		}
 		reason := run.Reason
+		if onTerminal {
+			reason = describe.WithForcedStop(reason, run.ForcedStop)
+		}
 		if reason == "" {
 			reason = "-"
 		}

@@ -19,8 +19,8 @@ type treeWalk struct {
 // listedDescendants returns this process's descendants without reading the host's other processes,
 // so that hundreds of guards can stop at once. If ok is false, the caller must scan /proc.
 //
-// The kernel does not promise complete lists. Use the result only to send TERM, in a stop that ends
-// with ECHILD or with a KILL that is based on a scan.
+// The kernel does not promise complete lists. Use the result only for reports, or to send TERM in a
+// stop that ends with ECHILD or with a KILL that is based on a scan.
 func listedDescendants() (found []process, ok bool) { return settledTree(walkChildren) }
 
 // settledTree repeats walk until it gives the same result twice in a row. A walk misses a process if

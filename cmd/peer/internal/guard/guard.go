@@ -105,6 +105,10 @@ type Result struct {
 	Killed  bool           // the command or a leftover process survived TERM and got KILL
 	Defied  bool           // KILL failed with EPERM, because the command ran as another user
 
+	// CleanedUp is true if the command ended by itself, and the guard sent TERM to processes that it
+	// had left running.
+	CleanedUp bool
+
 	// Foreground is true if the command was the terminal's foreground process group when it ended.
 	// If ^C ended the command, this process has then not received that SIGINT.
 	Foreground bool
@@ -260,6 +264,8 @@ func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 			res.Planned = true
 		case reportKilled:
 			res.Killed = true
+		case reportCleanup:
+			res.CleanedUp = true
 		case reportKillDenied:
 			res.Defied = true
 		case reportGone:

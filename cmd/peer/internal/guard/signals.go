@@ -164,9 +164,25 @@ func (s *supervisor) terminate(mayWait bool) {
 		return
 	}
 	if s.lastTermAt == 0 || now-s.lastTermAt > int64(s.cmd.Grace) {
+		if s.cleaningUp && s.groupsAreRunning() {
+			s.sendReport(report{Kind: reportCleanup})
+		}
 		s.signalCommand(syscall.SIGTERM)
 	}
 	s.signalEach(s.leftoversForTerm(), syscall.SIGTERM)
+}
+
+// groupsAreRunning reports whether the command's groups have a process that is not already dying, as
+// it is if a script has killed its helper just before exiting. It never scans /proc.
+func (s *supervisor) groupsAreRunning() bool {
+	if s.signalGroups(0) != nil {
+		return false
+	}
+	all, ok := listedDescendants()
+	if !ok {
+		return true
+	}
+	return slices.ContainsFunc(all, func(p process) bool { return !p.dying && s.ownsGroup(p.group) })
 }
 
 // signalCommand sends sig to the command's group.
@@ -191,6 +207,10 @@ func (s *supervisor) signalEach(targets []process, sig syscall.Signal) (hit, den
 		}
 		denied = denied || errors.Is(err, syscall.EPERM)
 		_ = syscall.Kill(p.pid, syscall.SIGCONT) // a stopped process would not handle TERM
+	}
+	wasRunning := func(p process) bool { return !p.dying }
+	if s.cleaningUp && sig == syscall.SIGTERM && slices.ContainsFunc(signalled, wasRunning) {
+		s.sendReport(report{Kind: reportCleanup})
 	}
 	s.stderr.announceStop(signalled, s.pid)
 	return len(signalled) > 0, denied

@@ -113,7 +113,7 @@ func TestResultReportsThatALeftoverProcessWasKilled(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r := result(t, g); r != (guard.Result{Code: 5, Killed: true}) {
+	if r := result(t, g); r != (guard.Result{Code: 5, Killed: true, CleanedUp: true}) {
 		t.Errorf("Result = %+v, want code 5 and a KILL", r)
 	}
 }

@@ -146,7 +146,7 @@ func TestStopKillsDaemonsAfterTheCommandExits(t *testing.T) {
 func TestDaemonsAreStoppedIfTheAllOptionIsSet(t *testing.T) {
 	t.Parallel()
 	g, dir := startWithoutTimeouts(t, `setsid sh -c 'echo $$ >$D/daemon; exec sleep 60' & until test -s $D/daemon; do sleep 0.01; done`, true)
-	if r := result(t, g); r != (guard.Result{}) || alive(pidIn(t, dir+"/daemon")) {
+	if r := result(t, g); r != (guard.Result{CleanedUp: true}) || alive(pidIn(t, dir+"/daemon")) {
 		t.Errorf("Result = %+v, want code 0 and a dead daemon", r)
 	}
 }

@@ -73,6 +73,7 @@ const (
 	reportStopping     = "stopping"  // the guard has begun to stop the command
 	reportGracefulStop = "planned"   // the guard has begun a graceful stop (orderGracefulStop)
 	reportKilled       = "killed"    // KILL was sent to the command or a leftover process
+	reportCleanup      = "cleanup"   // TERM was sent to processes that the command left running when it ended
 	reportKillDenied   = "defied"    // the command runs as another user and could not be killed
 	reportEnded        = "ended"     // the command has ended with Code, or by Signal
 	reportGone         = "gone"      // nothing of the command is left; the guard waits for orderDismiss

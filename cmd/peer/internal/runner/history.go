@@ -114,3 +114,16 @@ func exitedReport(res guard.Result, forwarded syscall.Signal, ctl Control) api.R
 	}
 	return report
 }
+
+// forcedStop returns which of COMMAND's work was cut short, or "". After a request to stop, a SIGKILL
+// for any process counts as a kill, because COMMAND may be a shell that exits before the real worker.
+func forcedStop(res guard.Result, forwarded syscall.Signal) api.ForcedStop {
+	askedToStop := res.Planned || res.Stopped || forwarded != 0
+	switch {
+	case res.Killed && askedToStop:
+		return api.ForcedKill
+	case res.Killed || res.CleanedUp:
+		return api.ForcedBackground
+	}
+	return ""
+}

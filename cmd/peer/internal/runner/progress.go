@@ -87,6 +87,19 @@ func (p progress) showRenewal(previous, current error) {
 	p.showRetry("renew", current)
 }
 
+// showCleanup tells the user if COMMAND's background processes were stopped. It does so only on a
+// terminal, because a harmless tee(1) would otherwise cause cron mail.
+func (p progress) showCleanup(res guard.Result) {
+	if !res.CleanedUp || !output.IsTerminal(p.spec.Out.Stderr) {
+		return
+	}
+	subject := "COMMAND"
+	if p.isShard {
+		subject = output.Cell(p.name) + ": " + subject
+	}
+	p.spec.Out.Note("%s has exited, so its background processes were stopped; end a script with `wait` to let them finish", subject)
+}
+
 // showKill tells the user if COMMAND, or a process that it has left behind, was killed.
 func (p progress) showKill(res guard.Result, stop elector.StopError) {
 	if !res.Killed {

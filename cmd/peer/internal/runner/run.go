@@ -71,14 +71,18 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error 
 	seen := a.supervise(ctx, held, deadlines, g, ctl)
 	res, gerr := g.Result()
 	stoppedByContext := seen.cancelled && (res.Planned || res.Stopped)
+	var report api.RunReport
 	switch {
 	case stoppedByContext:
-		run.End(stoppedReport(context.Cause(ctx), ctl))
+		report = stoppedReport(context.Cause(ctx), ctl)
 	case seen.lost || res.Stopped:
-		run.End(recorder.LostReport(a.lossReason(held, seen)))
+		report = recorder.LostReport(a.lossReason(held, seen))
 	default:
-		run.End(exitedReport(res, seen.forwarded, ctl))
+		report = exitedReport(res, seen.forwarded, ctl)
 	}
+	report.ForcedStop = forcedStop(res, seen.forwarded)
+	run.End(report)
+	a.progress().showCleanup(res)
 	a.progress().showKill(res, stopErrorOf(context.Cause(ctx)))
 	if stoppedByContext {
 		cause := context.Cause(ctx)
@@ -181,6 +185,7 @@ func (a *Attempt) runUnlocked(title string, ctl Control) error {
 		}
 	}
 	res, err := g.Result()
+	a.progress().showCleanup(res)
 	a.progress().showKill(res, elector.StopError{})
 	return a.spec.commandError(res, err)
 }

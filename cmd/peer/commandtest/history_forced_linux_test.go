@@ -1,0 +1,142 @@
+package commandtest
+
+import (
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// ignoresTerm is a script whose worker only SIGKILL stops. It writes its PID to the file $0 once it is ready.
+const ignoresTerm = `(trap "" TERM; echo $$ >"$0"; exec sleep 600) & wait`
+
+// awaitFirstEnd returns the oldest run of name, once it has ended.
+func awaitFirstEnd(t *testing.T, c *lockclient.Client, name string) (run lockclient.Run) {
+	t.Helper()
+	testenv.Eventually(t, "the end of a run is recorded", func() bool {
+		runs, _, _ := c.History(t.Context(), lockclient.HistoryQuery{Name: name})
+		if len(runs) > 0 {
+			run = runs[len(runs)-1]
+		}
+		return !run.Ended.IsZero()
+	})
+	return run
+}
+
+func TestHistoryRecordsForcedStopsOfJobs(t *testing.T) {
+	slow.Test(t)
+	recordsForcedStops(t, "lock")
+}
+
+func TestHistoryRecordsForcedStopsOfLeadersShardsAndHandlers(t *testing.T) {
+	slow.Full(t)
+	recordsForcedStops(t, "elect", "elect --shards 1", "watch web --lock")
+}
+
+// recordsForcedStops runs each command outside and inside a systemd unit. Inside, the guard has an
+// idle child of its own, which must not count as a background process.
+func recordsForcedStops(t *testing.T, commands ...string) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
+	registerWeb(t, a, 8080)
+	for _, command := range commands {
+		for _, invocationID := range []string{"", "unit"} {
+			for _, tt := range []struct {
+				name, script string
+				grace        string // if set, peer gets SIGTERM
+				want         lockclient.ForcedStop
+			}{
+				{"clean", "true & wait", "", ""},
+				{"own-cleanup", "sleep 600 & kill -9 $!", "", ""},
+				{"background", "sleep 600 &", "", lockclient.ForcedBackground},
+				{"graceful", `sleep 600 & echo $$ >"$0"; wait`, "5s", ""},
+				{"stubborn", ignoresTerm, "10ms", lockclient.ForcedKill},
+			} {
+				name := strings.ReplaceAll(command, " ", "") + "-" + invocationID + "-" + tt.name
+				t.Run(name, func(t *testing.T) {
+					ready := filepath.Join(t.TempDir(), "ready")
+					p := peerLock(t, nil).viaAgent("unix://" + a.Socket())
+					p.Env = append(p.Env, "INVOCATION_ID="+invocationID)
+					p.Args = strings.Fields("peer " + command + " " + name)
+					if tt.grace != "" {
+						p.Args = append(p.Args, "--grace", tt.grace)
+					}
+					p.Args = append(p.Args, "--", "sh", "-c", tt.script, ready)
+					p.start()
+					if tt.grace != "" {
+						awaitNumber(t, ready)
+						_ = p.Process.Signal(syscall.SIGTERM)
+					}
+					if run := awaitFirstEnd(t, lockClient(t, r), name); run.ForcedStop != tt.want {
+						t.Errorf("run = %+v, want the forced stop %q; stderr: %s", run, tt.want, &p.errOut)
+					}
+				})
+			}
+		}
+	}
+}
+
+func TestStoppedBackgroundProcessesChangeNoOutputThatScriptsRead(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const notice = "background processes were stopped"
+	r := testredis.StartAny(t)
+	args := []string{"job", "--", "sh", "-c", "sleep 600 &"}
+	job := peerLock(t, r, args...)
+	if code := job.run(); code != 0 || job.errOut.Len() > 0 {
+		t.Errorf("peer lock: exit status %d, want 0 and no stderr: %s", code, &job.errOut)
+	}
+	openTerminal(t, peerLock(t, r, args...).Cmd).expect(notice)
+
+	history := func() *process {
+		p := peerLock(t, r)
+		p.Args = []string{"peer", "history", "--redis", "redis://" + r.Addr()}
+		return p
+	}
+	piped := history()
+	piped.run()
+	if strings.Contains(piped.out.String(), notice) || strings.Count(piped.errOut.String(), notice) != 1 {
+		t.Errorf("peer history: stdout %q, stderr %q, want one notice, on stderr", &piped.out, &piped.errOut)
+	}
+	openTerminal(t, history().Cmd).expect(notice)
+}
+
+func TestElectSaysWhenSuccessEndsARestartingCandidate(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	for args, want := range map[string]bool{"--restart queue -- true": true, "queue -- true": false} {
+		p := peerElect(t, r, strings.Fields(args)...)
+		code := p.run()
+		if code != 0 || strings.Contains(p.errOut.String(), "no longer a candidate for queue") != want {
+			t.Errorf("peer elect %s: exit status %d, want 0 and notice = %v: %s", args, code, want, &p.errOut)
+		}
+	}
+}
+
+// v0.9.0 is the last release with version 3 of the history, and its agent refuses unknown fields.
+func TestReportThroughV090AgentDropsOnlyTheForcedStop(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	a := startRestartedAgent(t)
+	a.stop(syscall.SIGTERM)
+	a.binary = testcluster.Releases[8].Binary(t)
+	a.start()
+	ready := filepath.Join(t.TempDir(), "ready")
+	p := peerLock(t, nil, "--expect", "26h", "--grace", "10ms", "job", "--", "sh", "-c", ignoresTerm, ready).viaAgent(a.socket).start()
+	awaitNumber(t, ready)
+	_ = p.Process.Signal(syscall.SIGTERM)
+	run := awaitFirstEnd(t, a.locks, "job")
+	if run.ForcedStop != "" || run.ExitCode != 143 || run.StopCause != lockclient.StopSignal || run.Expect != 26*time.Hour || run.Schedule == "" {
+		t.Errorf("run = %+v, want exit code 143, a stop cause, a deadline and a schedule, but no forced stop", run)
+	}
+}
