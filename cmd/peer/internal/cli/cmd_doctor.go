@@ -162,12 +162,13 @@ func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 	default:
 		t.Add(output.Bad, "NOT OK", fmt.Sprintf("%d problems", n))
 	}
-	for _, finding := range summarizeAbsent(d.Findings) {
+	rows := summarizeAbsent(d.Findings)
+	for i, finding := range rows {
 		text := finding.Text
 		if finding.Fix != "" {
 			text += "; fix: " + finding.Fix
 		}
-		t.Add(output.Warn, output.JoinTruncated(finding.About), text)
+		t.Add(output.Warn, output.JoinTruncated(finding.About), text+problemNumber(i+1, len(rows), len(d.Findings)))
 	}
 	for _, n := range d.Notes {
 		style := output.Plain
@@ -176,6 +177,18 @@ func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 		}
 		t.Add(style, n.About, n.Text)
 	}
+}
+
+// problemNumber returns the mark that tells a problem from a note without colour. It ends the row,
+// because scripts match how rows begin. A single problem is simply the row below the headline.
+func problemNumber(row, rows, problems int) string {
+	switch {
+	case problems == 1:
+		return ""
+	case row == rows && rows < problems: // the row from summarizeAbsent
+		return fmt.Sprintf(" [PROBLEMS %d to %d]", row, problems)
+	}
+	return fmt.Sprintf(" [PROBLEM %d]", row)
 }
 
 // maxAbsentListed is how many failed or unseen members get a finding of their own in the text. Each

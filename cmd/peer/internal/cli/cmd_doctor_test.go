@@ -29,3 +29,17 @@ func TestDoctorSummarizesManyAbsentMembers(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctorNumbersProblemsButNotNotes(t *testing.T) {
+	d := api.Diagnosis{Notes: []api.Note{{About: "redis", Text: "works"}}}
+	for _, code := range []string{"failed", "failed", "udp_to", "failed", "unseen"} {
+		d.Findings = append(d.Findings, api.Finding{About: []string{"n"}, Code: code, Text: code})
+	}
+	var table output.Table
+	drawDiagnosis(&table, d)
+	for i, want := range []string{"5 problems", "udp_to [PROBLEM 1]", "--ephemeral [PROBLEMS 2 to 5]", "works"} {
+		if got := table.Lines()[i].Text; !strings.HasSuffix(got, want) {
+			t.Errorf("row %d = %q, want it to end with %q", i, got, want)
+		}
+	}
+}
