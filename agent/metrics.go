@@ -52,6 +52,7 @@ var (
 	descReclaimed      = desc("members_reclaimed", "Failed ephemeral members, or 0 if there are enough to suggest a partition.", "cluster")
 	descServices       = desc("services", "Services known in the cluster.", "cluster")
 	descDown           = desc("services_down", "Services without an instance in rotation, not counting drained services.", "cluster")
+	descCritical       = desc("service_critical_ratio", "Fraction of a service's instances that are critical; absent if none is.", "cluster", "name")
 	descDownStalled    = desc("services_stalled", "Services that are down and belong to a stalled election.", "cluster")
 	descShards         = desc("shards", "Shards in all elections that have candidates. An election without shards counts as one.", "cluster")
 	descUnowned        = desc("shards_unowned", "Shards without an owner on a live member.", "cluster")
@@ -112,6 +113,11 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descReclaimed, float64(countFailedReclaimed(c.membership.cluster.View())), s.Cluster.Label)
 	gauge(descServices, float64(s.Services.Known), s.Cluster.Label)
 	gauge(descDown, float64(len(s.Services.Down)), s.Cluster.Label)
+	for _, service := range c.membership.catalog.State().Services {
+		if ratio := service.CriticalRatio(); ratio > 0 {
+			gauge(descCritical, ratio, s.Cluster.Label, service.Name)
+		}
+	}
 	view := c.membership.resolver.View()
 	gauge(descDownStalled, float64(len(s.Services.Down)-len(downWithoutStall(s, view))), s.Cluster.Label)
 	var shards, unowned, owned, conflicts int

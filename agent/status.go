@@ -138,7 +138,7 @@ func (mon *monitor) buildStatus(inRedis redisView) api.Status {
 }
 
 // fillRotation sets the number of members in rotation (eligible for load balancing) in s, and
-// lists the services that have no instance in rotation.
+// lists the services that have critical instances, or no instance in rotation.
 func (mon *monitor) fillRotation(s *api.Status) {
 	known := mon.membership.catalog.State()
 	s.Selector.Eligible = known.Find("").EligibleCount()
@@ -146,6 +146,10 @@ func (mon *monitor) fillRotation(s *api.Status) {
 	for _, service := range known.Services {
 		switch {
 		case service.AnyEligible():
+			if service.CriticalRatio() > 0 {
+				degraded := api.DegradedService{Name: service.Name, Instances: len(service.Endpoints), InRotation: service.InRotationCount()}
+				s.Services.Degraded = append(s.Services.Degraded, degraded)
+			}
 		case service.Drained():
 			s.Services.Drained = append(s.Services.Drained, service.Name)
 		default:

@@ -178,6 +178,16 @@ type StatusServices struct {
 	Known   int      `json:"known"`
 	Down    []string `json:"down"`    // services without an instance in rotation, except drained ones
 	Drained []string `json:"drained"` // services whose instances have all been drained
+	// Degraded is sorted by name. The verdict does not depend on it.
+	Degraded []DegradedService `json:"degraded,omitempty"`
+}
+
+// DegradedService is a service that is still in rotation, but has critical instances. Instances
+// that are drained, or whose host is down, do not make a service degraded.
+type DegradedService struct {
+	Name       string `json:"name"`
+	Instances  int    `json:"instances"`   // in any state
+	InRotation int    `json:"in_rotation"` // the instances that receive traffic
 }
 
 // StatusLocks describes the Redis server, and counts this agent's locks.

@@ -296,3 +296,29 @@ func TestSelectionStaysEvenWhenMembersAreExcluded(t *testing.T) {
 		}
 	}
 }
+
+func TestCountsOfPartlyBrokenService(t *testing.T) {
+	for _, tt := range []struct {
+		name       string
+		state      cluster.State
+		third      cluster.Service // beside a passing and a critical instance
+		ratio      float64
+		inRotation int
+	}{
+		{"unchecked", cluster.Alive, cluster.Service{Name: "web"}, 1.0 / 3, 2},
+		{"critical", cluster.Alive, cluster.Service{Name: "web", Health: "critical"}, 2.0 / 3, 1},
+		{"on standby", cluster.Alive, cluster.Service{Name: "web", Health: "warning"}, 1.0 / 3, 1},
+		{"drained", cluster.Alive, cluster.Service{Name: "web", Health: "critical", Draining: true}, 1.0 / 3, 1},
+		{"on a failed host", cluster.Failed, cluster.Service{Name: "web", Health: "critical"}, 0.5, 1},
+	} {
+		w := newFakeCluster()
+		w.set(cluster.Member{Name: "a", Instance: 1, State: cluster.Alive, Services: []cluster.Service{{Name: "web", Health: "passing"}}})
+		w.set(cluster.Member{Name: "b", Instance: 2, State: cluster.Alive, Services: []cluster.Service{{Name: "web", Health: "critical"}}})
+		w.set(cluster.Member{Name: "c", Instance: 3, State: tt.state, Services: []cluster.Service{tt.third}})
+		w.publish()
+		s := w.catalog().State().Find("web")
+		if s.CriticalRatio() != tt.ratio || s.InRotationCount() != tt.inRotation {
+			t.Errorf("third instance %s: ratio %v with %d in rotation, want %v with %d", tt.name, s.CriticalRatio(), s.InRotationCount(), tt.ratio, tt.inRotation)
+		}
+	}
+}

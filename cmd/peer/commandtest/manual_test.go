@@ -213,6 +213,10 @@ func TestManualListsTheExportedMetrics(t *testing.T) {
 	if err := locks.RecordRun(t.Context(), lockclient.RunReport{Name: "job", Fence: 1, Kind: lockclient.KindPeriodic}); err != nil {
 		t.Fatal(err)
 	}
+	// One metric needs a critical instance. An instance with a TTL is critical until its first report.
+	if code, _, said := runInProcess(t, nil, "services", "register", "web", "--port", "1", "--ttl", "1h", "--addr", a.HTTPAddr()); code != 0 {
+		t.Fatal(said)
+	}
 	var body []byte
 	// Likewise, request metrics appear only after the agent has served a request.
 	for _, url := range []string{a.ConsulAddr() + "/v1/status/leader", a.HTTPAddr() + "/metrics", a.HTTPAddr() + "/metrics"} {

@@ -218,3 +218,27 @@ tests:
       - expr: *critical
         eval_time: 15m
         exp_samples: [{labels: '{alertname="PeerRedisDown"}', value: 1}]
+
+  - name: half of a service is critical for ten minutes, and at times all of it
+    interval: 1m
+    input_series:
+      - {series: 'peer_service_critical_ratio{cluster="east", name="api", instance="a"}', values: 0.5x4 1 0.5x6 stale}
+      - {series: 'peer_service_critical_ratio{cluster="east", name="api", instance="b"}', values: 0.5x4 1 0.5x6 stale}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: PeerServiceDegraded}
+      - eval_time: 10m
+        alertname: PeerServiceDegraded
+        exp_alerts:
+          - exp_labels: {severity: warning, cluster: east, name: api}
+            exp_annotations: {summary: "Cluster east: 50% of the instances of api are critical."}
+      - {eval_time: 13m, alertname: PeerServiceDegraded}
+
+  - name: rolling deployments of a large service, and of two small ones in a row
+    interval: 1m
+    input_series:
+      - {series: 'peer_service_critical_ratio{cluster="east", name="api", instance="a"}', values: 0.4x30}
+      - {series: 'peer_service_critical_ratio{cluster="east", name="shop", instance="a"}', values: 0.5x7 stale}
+      - {series: 'peer_service_critical_ratio{cluster="east", name="web", instance="a"}', values: _x7 0.5x7 stale}
+    alert_rule_test:
+      - {eval_time: 12m, alertname: PeerServiceDegraded}
+      - {eval_time: 25m, alertname: PeerServiceDegraded}

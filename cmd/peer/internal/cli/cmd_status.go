@@ -81,19 +81,21 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 	mark := "ok"
 	style := output.Good
 	headline := s.Verdict.Text
+	caveats := describe.Caveats(s)
 	switch {
 	case !s.Verdict.OK:
 		mark = "NOT OK"
 		style = output.Bad
-	case len(s.Expected.Problems) > 0:
+	case caveats != "":
 		style = output.Warn
-		headline += ", but " + describe.RunProblems(s.Expected.Problems)
+		headline += ", but " + caveats
 	}
 	t.Add(style, mark, headline)
 	t.AddTruncated(output.Bad, "because", furtherReasons(s.Verdict), wide)
 	if !s.Verdict.OK {
 		t.Add(output.Plain, "fix", "`peer doctor` says how to fix it")
 	}
+	drawDegraded(t, s.Services.Degraded, wide)
 	if s.Node.Mode == api.ModeDev {
 		t.Add(output.Warn, "mode", "development cluster: several agents in one process, embedded Redis in memory")
 	}
@@ -180,6 +182,17 @@ func drawElectionCounts(t *output.Table, s api.Status) {
 		t.Add(output.Warn, "elections", fmt.Sprintf("%d known; cannot check for stalls until Redis responds", known))
 	default:
 		t.Add(output.Warn, "elections", fmt.Sprintf("%d known, %d stalled; cannot check the rest until Redis responds", known, stalled))
+	}
+}
+
+func drawDegraded(t *output.Table, services []api.DegradedService, wide bool) {
+	var rows []string
+	for _, s := range services {
+		rows = append(rows, describe.Degraded(s))
+	}
+	t.AddTruncated(output.Warn, "degraded", rows, wide)
+	if len(rows) > 0 {
+		t.Add(output.Plain, "fix", "`peer services NAME` shows which instances are critical")
 	}
 }
 

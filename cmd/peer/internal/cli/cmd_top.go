@@ -347,6 +347,8 @@ func (t *topScreen) headline() output.Line {
 		return output.Line{Style: output.Bad, Text: "NOT OK  " + output.Cell(strings.Join(append([]string{v.Text}, furtherReasons(v)...), "; "))}
 	case len(t.status.Expected.Problems) > 0:
 		return output.Line{Style: output.Warn, Text: "ok, but " + output.Cell(t.status.Expected.Problems[0].Text)}
+	case len(t.status.Services.Degraded) > 0:
+		return output.Line{Style: output.Warn, Text: "ok, but " + output.Cell(describe.Degraded(t.status.Services.Degraded[0]))}
 	}
 	return output.Line{Style: output.Good, Text: "ok  " + output.Cell(v.Text)}
 }
