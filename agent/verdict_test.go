@@ -13,7 +13,9 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/catalog"
+	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/feed"
+	"github.com/peerhq/peer/agent/internal/web"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
@@ -322,4 +324,35 @@ func TestForgetRemovesMemberClusterWide(t *testing.T) {
 		t.Fatal(err)
 	}
 	testenv.Eventually(t, "a and b have both forgotten c", func() bool { return left(a) == 0 && left(b) == 0 })
+}
+
+func TestPageLinksEachReasonToItsRow(t *testing.T) {
+	v := &cluster.View{Members: []cluster.Member{
+		asSelf(memberInState("a", cluster.Suspect, cluster.CauseLossy)),
+		memberInState("b", cluster.Failed, cluster.CauseCrashed),
+		memberInState("c", cluster.Suspect, cluster.CauseDeaf),
+		asShadowed(memberInState("d", cluster.Alive, "")),
+	}}
+	for serviceLink, down := range map[string][]string{"/#service-shop": {"shop"}, "/#services": {"old", "shop"}} {
+		s := api.Status{
+			Node:      api.StatusNode{Name: "a"},
+			Cluster:   api.StatusCluster{Unseen: agent.Unseen(remembered("e"), noon)},
+			Services:  api.StatusServices{Down: down, Degraded: []api.DegradedService{{Name: "api"}}},
+			Elections: api.StatusElections{Stalled: []api.StalledElection{{Name: "my db", Text: "my db has no leader"}}},
+			Checks:    []api.Check{{Name: "redis", Status: api.CheckFail, Text: "Redis is down"}},
+			Warnings:  []api.Warning{{Code: doctor.CodeRedisDiffers}},
+		}
+		s.Verdict = agent.Verdict(s, v, noon)
+		var got []string
+		for _, r := range web.NewView(web.Snapshot{Status: s}).Verdict.Reasons {
+			got = append(got, r.Link)
+		}
+		want := []string{
+			"/#h-ready", "/#h-warnings", serviceLink, "/#election-my%20db",
+			"/#member-a", "/#member-b", "/#member-c", "/#member-d", "/#unseen", "/#service-api",
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("links for %q = %q, want %q", s.Verdict.Reasons, got, want)
+		}
+	}
 }

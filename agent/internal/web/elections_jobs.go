@@ -23,6 +23,7 @@ type TimelineList struct {
 
 // Timeline is one election or job: its current state and its timeline.
 type Timeline struct {
+	ID        string     `json:"id"` // the target of links to this row
 	Key       string     `json:"key"`
 	Name      string     `json:"name"`
 	Link      string     `json:"link"`
@@ -158,7 +159,7 @@ func problemOf(expected api.StatusExpected, name string) api.RunProblem {
 }
 
 // list filters, sorts and truncates rows and their lanes. noun, "election" or "job", is used in the
-// row count.
+// row count and the IDs.
 func (b timelineBuilder) list(rows []Timeline, noun string) TimelineList {
 	out := TimelineList{Rows: []Timeline{}}
 	laneLimit := maxDetailLanes
@@ -166,6 +167,7 @@ func (b timelineBuilder) list(rows []Timeline, noun string) TimelineList {
 		laneLimit = maxLanes
 	}
 	for _, t := range rows {
+		t.ID = rowID(Kind(noun), t.Key)
 		unmatchedWords := newFilter(b.query.Filter).wordsNotIn(t.Name, t.Note)
 		t.Lanes = slices.DeleteFunc(t.Lanes, func(l Lane) bool {
 			otherHost := b.query.Kind == KindMember && l.Key != "host "+b.query.Name

@@ -39,6 +39,7 @@ func unseenRows(us []api.StatusUnseen) []Unseen {
 
 // Member is one row of the members table. Its strings are formatted for display.
 type Member struct {
+	ID             string    `json:"id"` // the target of links to this row
 	Key            string    `json:"key"`
 	Name           string    `json:"name"`
 	Link           string    `json:"link"`
@@ -89,9 +90,14 @@ var stateOrder = map[string]int{"failed": 0, "suspect": 1, "alive": 2, "left": 3
 func membersTable(ms api.Members, st api.Status, q Query) Members {
 	f := newFilter(q.Filter)
 	out := Members{Rows: make([]Member, 0, len(ms.Members)), Unseen: unseenRows(st.Cluster.Unseen)}
+	listed := map[string]bool{}
 	for _, m := range ms.Members {
 		if m.State != api.StateUnseen { // unseen members are listed in out.Unseen
 			row := memberRow(m, st, st.AsOf)
+			if listed[m.Name] { // members may share a name, but not an ID
+				row.ID = rowID(KindMember, row.Key)
+			}
+			listed[m.Name] = true
 			if len(f) == 0 { // a filter must find each service, and show what it has found
 				row.Tags = foldElected(row.Tags, row.elected)
 			}
@@ -131,6 +137,7 @@ func membersTable(ms api.Members, st api.Status, q Query) Members {
 // memberRow formats m for display. st is the status of this agent.
 func memberRow(m api.Member, st api.Status, now time.Time) Member {
 	r := Member{
+		ID:             rowID(KindMember, m.Name),
 		Key:            m.Name + " " + m.Instance,
 		Name:           sanitize(m.Name),
 		Link:           linkTo(KindMember, m.Name),

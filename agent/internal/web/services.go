@@ -25,6 +25,7 @@ type Services struct {
 
 // Service is one row: a service with its instances, wherever they run.
 type Service struct {
+	ID   string `json:"id"` // the target of links to this row
 	Key  string `json:"key"`
 	Name string `json:"name"`
 	Link string `json:"link"`
@@ -94,7 +95,7 @@ func serviceRow(g api.ServiceGroup, f filter) Service {
 	collapsed := map[string]bool{}
 	inRotation := rotationOf(g)
 	out := Service{
-		Key: g.Name, Name: sanitize(g.Name), Link: linkTo(KindService, g.Name), State: "alive",
+		ID: rowID(KindService, g.Name), Key: g.Name, Name: sanitize(g.Name), Link: linkTo(KindService, g.Name), State: "alive",
 		Rotation:  fmt.Sprintf("%d of %d in rotation", inRotation.count, len(g.Instances)),
 		Instances: make([]Instance, 0, len(g.Instances)),
 	}

@@ -66,19 +66,6 @@ type Timestamp struct {
 	Text string `json:"text"`
 }
 
-// Verdict is the page's headline, which says whether the cluster is healthy, with its reasons.
-type Verdict struct {
-	State   string   `json:"state"` // ok, warn or bad
-	Text    string   `json:"text"`
-	Reasons []Reason `json:"reasons"`
-}
-
-// Reason is one line below the headline.
-type Reason struct {
-	Key  string  `json:"key"`
-	Text Message `json:"text"`
-}
-
 // TextItem is a keyed line of text: a column heading or an axis label.
 type TextItem struct {
 	Key  string `json:"key"`
@@ -177,47 +164,6 @@ func historyNote(s Snapshot) string {
 
 // rowKey returns a unique key for row i, whose text may not be unique.
 func rowKey(i int, s string) string { return strconv.Itoa(i) + " " + s }
-
-func pageTitle(st api.Status) string {
-	mark := "✓"
-	switch {
-	case !st.Verdict.OK:
-		mark = "✕"
-	case len(st.Expected.Problems) > 0:
-		mark = "!"
-	}
-	return fmt.Sprintf("%s %d of %d alive · %s", mark, st.Cluster.Alive, st.Cluster.Size, sanitize(st.Node.Name))
-}
-
-// maxReasons bounds the list of reasons below the verdict.
-const maxReasons = 12
-
-func newVerdict(st api.Status) Verdict {
-	out := Verdict{State: "ok", Text: "The cluster is healthy", Reasons: []Reason{}}
-	switch {
-	case !st.Verdict.OK:
-		out.State = "bad"
-		out.Text = "The cluster needs attention"
-	case st.Cluster.Size == 1:
-		out.Text = "This agent runs alone"
-	}
-	if st.Verdict.OK && len(st.Expected.Problems) > 0 {
-		out.State = "warn"
-		out.Text = "The cluster is healthy, but " + describe.RunProblems(st.Expected.Problems)
-	}
-	reasons := st.Verdict.Reasons
-	for i, r := range reasons[:min(maxReasons, len(reasons))] {
-		text := plainMessage(r)
-		if slices.ContainsFunc(st.Checks, func(c api.Check) bool { return c.Text == r }) {
-			text = parseAdvice(r) // a readiness check includes its fix
-		}
-		out.Reasons = append(out.Reasons, Reason{Key: rowKey(i, r), Text: text})
-	}
-	if more := len(reasons) - maxReasons; more > 0 {
-		out.Reasons = append(out.Reasons, Reason{Key: "more", Text: plainMessage(fmt.Sprintf("%d more: see below", more))})
-	}
-	return out
-}
 
 // stateCounts returns the number of members in each state. Draining and unseen members are
 // listed only if there are any.
@@ -336,7 +282,7 @@ type Check struct {
 func checkRows(cs []api.Check, v api.Verdict) []Check {
 	out := make([]Check, len(cs))
 	for i, c := range cs {
-		if slices.Contains(v.Reasons[:min(maxReasons, len(v.Reasons))], c.Text) {
+		if slices.Contains(v.Reasons, c.Text) {
 			c.Text = "see the problem at the top of this page"
 		}
 		state := c.Status

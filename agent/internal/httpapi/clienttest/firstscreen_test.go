@@ -62,6 +62,25 @@ func TestStatusPageShowsKeyFactsWithoutScrolling(t *testing.T) {
 		}
 	})
 
+	t.Run("each problem links to its row", func(t *testing.T) {
+		a := smallCluster()
+		_, url := serveReal(t, a)
+		ctx, c := openTab(t, b)
+		run(t, ctx, chromedp.Navigate(url))
+		a.change(func(a *fakeAgent) {
+			a.status.Verdict = api.Verdict{Reasons: []string{"host-5 failed", "leader-1 has no leader"}}
+			a.status.Elections.Stalled = []api.StalledElection{{Name: "leader-1", Text: "leader-1 has no leader"}}
+			a.status.Services.Degraded = []api.DegradedService{{Name: "api", Instances: 5, InRotation: 1}}
+		})
+		a.emit("updated", "three problems")
+		waitFor(t, ctx, "the problems", `document.querySelector(".reasons").innerText.includes("api: 1 of 5 instances in rotation")`)
+		for i, name := range []string{"leader-1", "host-5", "api"} {
+			run(t, ctx, chromedp.Click(chromedp.CSS(fmt.Sprintf(".reasons li:nth-of-type(%d) a", i+1))))
+			waitFor(t, ctx, "the row of "+name, fmt.Sprintf(`document.querySelector(":target .name a")?.textContent === %q`, name))
+		}
+		c.assertNone(t)
+	})
+
 	t.Run("a healthy timeline takes one line", func(t *testing.T) {
 		_, url := serveReal(t, smallCluster())
 		ctx, c := openTab(t, b)

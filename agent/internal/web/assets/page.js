@@ -28,7 +28,7 @@ function setAttr(el, name, value) {
     return;
   }
   const text = value === true ? "" : String(value);
-  if (name === "href" && !/^\/($|\?|v1\/)/.test(text)) return;
+  if (name === "href" && !/^\/($|\?|#|v1\/)/.test(text)) return;
   if (el.getAttribute(name) !== text) el.setAttribute(name, text);
 }
 

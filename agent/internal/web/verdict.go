@@ -1,0 +1,137 @@
+package web
+
+import (
+	"cmp"
+	"fmt"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/describe"
+)
+
+// Verdict is the page's headline, which says whether the cluster is healthy, with its reasons.
+type Verdict struct {
+	State   string   `json:"state"` // ok, warn or bad
+	Text    string   `json:"text"`
+	Reasons []Reason `json:"reasons"`
+}
+
+// Reason is one line below the headline.
+type Reason struct {
+	Key   string  `json:"key"`
+	Text  Message `json:"text"`
+	State string  `json:"state"` // fail for an outage, warn for a degraded service
+	Link  string  `json:"link"`  // to the row on the overview
+
+	rank int
+}
+
+func pageTitle(st api.Status) string {
+	mark := "✓"
+	switch {
+	case !st.Verdict.OK:
+		mark = "✕"
+	case describe.Caveats(st) != "":
+		mark = "!"
+	}
+	return fmt.Sprintf("%s %d of %d alive · %s", mark, st.Cluster.Alive, st.Cluster.Size, sanitize(st.Node.Name))
+}
+
+// These constants bound the outages and the degraded services below the headline.
+const (
+	maxReasons  = 12
+	maxDegraded = 6
+)
+
+func newVerdict(st api.Status) Verdict {
+	out := Verdict{State: "ok", Text: "The cluster is healthy", Reasons: []Reason{}}
+	switch {
+	case !st.Verdict.OK:
+		out.State = "bad"
+		out.Text = "The cluster needs attention"
+	case st.Cluster.Size == 1:
+		out.Text = "This agent runs alone"
+	}
+	if caveats := describe.Caveats(st); st.Verdict.OK && caveats != "" {
+		out.State = "warn"
+		out.Text = "The cluster is healthy, but " + caveats
+	}
+	out.Reasons = append(out.Reasons, truncateReasons(outages(st), maxReasons)...)
+	out.Reasons = append(out.Reasons, truncateReasons(degradedServices(st), maxDegraded)...)
+	return out
+}
+
+// truncateReasons replaces the reasons beyond limit with a line that counts them.
+func truncateReasons(reasons []Reason, limit int) []Reason {
+	if len(reasons) <= limit {
+		return reasons
+	}
+	more := reasons[limit]
+	more.Text = plainMessage(fmt.Sprintf("%d more: see below", len(reasons)-limit))
+	return append(reasons[:limit], more)
+}
+
+func degradedServices(st api.Status) (out []Reason) {
+	for _, s := range st.Services.Degraded {
+		id := rowID(KindService, s.Name)
+		out = append(out, Reason{Key: id, Text: plainMessage(describe.Degraded(s)), State: "warn", Link: "/#" + id})
+	}
+	return out
+}
+
+// The ranks of outages, worst first. Members are last, because other members take over their work.
+const (
+	rankCheck = iota
+	rankLocks
+	rankService
+	rankElection
+	rankMember
+)
+
+// outages returns the reasons of the verdict, worst first.
+func outages(st api.Status) (out []Reason) {
+	for i, text := range st.Verdict.Reasons {
+		id, rank := subjectOf(text, st)
+		r := Reason{Key: rowKey(i, id), Text: plainMessage(text), State: "fail", Link: "/#" + id, rank: rank}
+		if rank == rankCheck {
+			r.Text = parseAdvice(text) // a readiness check includes its fix
+		}
+		out = append(out, r)
+	}
+	slices.SortStableFunc(out, func(a, b Reason) int { return cmp.Compare(a.rank, b.rank) })
+	return out
+}
+
+// subjectOf returns the ID of the row that a reason is about, or of the section if it is about
+// several rows. The status has its reasons only as text, so TestPageLinksEachReasonToItsRow in
+// package agent keeps this function in step with their wording.
+func subjectOf(reason string, st api.Status) (id string, rank int) {
+	if slices.ContainsFunc(st.Checks, func(c api.Check) bool { return c.Text == reason }) {
+		return "h-ready", rankCheck
+	}
+	for _, e := range st.Elections.Stalled {
+		if strings.HasPrefix(reason, e.Text) {
+			return rowID(KindElection, e.Name), rankElection
+		}
+	}
+	if rest, ok := strings.CutPrefix(reason, "no instance of "); ok {
+		return rowID(KindService, strings.TrimSuffix(rest, " is in rotation")), rankService
+	}
+	name, rest, _ := strings.Cut(strings.TrimPrefix(reason, "another member named "), " ")
+	switch {
+	case reason == "members do not share their locks":
+		return "h-warnings", rankLocks
+	case strings.HasPrefix(rest, "services have no instance"):
+		return "services", rankService
+	case strings.HasPrefix(reason, "this member "):
+		return rowID(KindMember, st.Node.Name), rankMember
+	case strings.HasSuffix(reason, " not seen since this agent started"):
+		return "unseen", rankMember
+	}
+	return rowID(KindMember, name), rankMember
+}
+
+// rowID returns the ID of a row on the overview. It needs no further escaping in a URL.
+func rowID(kind Kind, name string) string { return string(kind) + "-" + url.PathEscape(name) }
