@@ -32,7 +32,9 @@ func (a *Agent) startConsul(r resolved) error {
 		return explainListen("consul.addr", naming.Choose("Config.Consul.Addr", "--consul"), c.Addr, err)
 	}
 	logger := a.logger.Named("consul")
-	api := consul.New(consulSource{a.membership}, consul.WriteHandler{Registry: a.registry, SingleHost: a.cfg.singleHost(), Insecure: a.cfg.HTTP.Insecure, Logger: logger}, httpserver.AcquireWaitSlot)
+	api := consul.New(consulSource{a.membership}, consul.WriteHandler{
+		Registry: a.registry, SingleHost: a.cfg.singleHost(), Insecure: a.cfg.HTTP.Insecure, Logger: logger,
+	}, httpserver.AcquireWaitSlot)
 	routes := api.Handler
 	api.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, done := httpserver.CancelOnClose(r.Context())

@@ -64,7 +64,9 @@ func (d *dnsEndpoint) open(c DNSConfig) (*dnsServer, error) {
 		tcp.Close()
 		return nil, explainListen("dns.addr", naming.Choose("Config.DNS.Addr", "--dns"), c.Addr, err)
 	}
-	s, err := dns.Start(dns.Config{UDP: udp, TCP: tcp, Domain: c.Domain, Limit: c.ARecordLimit, Logger: d.membership.logger.Named("dns")}, dnsSource{d.membership, new(dns.RoundRandomizer)})
+	s, err := dns.Start(dns.Config{
+		UDP: udp, TCP: tcp, Domain: c.Domain, Limit: c.ARecordLimit, Logger: d.membership.logger.Named("dns"),
+	}, dnsSource{d.membership, new(dns.RoundRandomizer)})
 	if err != nil {
 		tcp.Close()
 		udp.Close()

@@ -69,7 +69,9 @@ func (e *endpoint) listen(r resolved) error {
 	}
 	l, path, err := e.listenSocket()
 	if err == nil && l == nil && hc.TCP == nil {
-		err = errors.New("http.addr is none and there is no unix socket: no client could reach this agent; choose one with " + naming.Choose("Config.HTTP.Addr", "--http") + " or " + naming.Socket())
+		err = errors.New(
+			"http.addr is none and there is no unix socket: no client could reach this agent; choose one with " + naming.Choose("Config.HTTP.Addr", "--http") +
+				" or " + naming.Socket())
 	}
 	if err != nil {
 		closeAll(hc.TCP)

@@ -85,7 +85,9 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 		w := cs.Warnings[mismatch]
 		c.Text = fmt.Sprintf("none of %d remembered members accepts this agent: %s: %s", len(unseen), w.Text, w.Fix)
 	case n == 0:
-		c.Text = fmt.Sprintf("none of %d remembered members has answered since this agent started: start one of them, or remove those that will not come back with `peer forget NAME`", len(unseen))
+		c.Text = fmt.Sprintf(
+			"none of %d remembered members has answered since this agent started: start one of them, or remove those that will not come back with `peer forget NAME`",
+			len(unseen))
 	case len(failures) == 0:
 		c.Text = fmt.Sprintf("none of %d seeds has answered yet", n)
 	case n == 1 && refused:

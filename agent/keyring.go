@@ -24,7 +24,8 @@ func (ms *membership) ChangeKeyring(ctx context.Context, q api.KeyringRequest) (
 	}
 	changesPrimary := q.Op == api.KeyringRotate || q.Op == api.KeyringUse
 	if changesPrimary && ms.cfg.EncryptFile == "" && ms.cluster.Stats().Encrypted {
-		return api.Keyring{}, api.KindKeysKept.Problem("this agent was started without a key file, and would be locked out at its next restart", "restart it with encrypt_file, then repeat the command")
+		return api.Keyring{}, api.KindKeysKept.Problem("this agent was started without a key file, and would be locked out at its next restart",
+			"restart it with encrypt_file, then repeat the command")
 	}
 	var r cluster.KeyReport
 	switch q.Op {

@@ -97,7 +97,8 @@ func (ms *membership) Forget(name string) (api.Forgotten, error) {
 	}
 	switch err := ms.cluster.Forget(name); {
 	case errors.Is(err, cluster.ErrUnknown):
-		return api.Forgotten{}, api.KindNoMember.Problem("no member called "+name+" is known here", "see `peer members` for the names, or ask an agent that shows it")
+		return api.Forgotten{}, api.KindNoMember.Problem("no member called "+name+" is known here",
+			"see `peer members` for the names, or ask an agent that shows it")
 	case errors.Is(err, cluster.ErrLiving):
 		return api.Forgotten{}, api.KindLiving.Problem(name+" is still running and would rejoin immediately", "stop it first: `peer leave` on its host")
 	default:

@@ -24,7 +24,8 @@ func (c Config) WaitForNetwork(ctx context.Context) error {
 			return ctx.Err()
 		}
 		if try%int(time.Minute/networkPollInterval) == 0 && c.Seams.Logger != nil {
-			c.Seams.Logger.Warn("waiting for the network", "missing", err, "fix", "if this host will never get that address, correct the setting and restart the agent")
+			c.Seams.Logger.Warn("waiting for the network", "missing", err,
+				"fix", "if this host will never get that address, correct the setting and restart the agent")
 		}
 		if c.Seams.AddressMissing != nil {
 			c.Seams.AddressMissing(err)

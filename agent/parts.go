@@ -36,7 +36,10 @@ func (a *Agent) parts(r resolved) []part {
 			}),
 			stop: func(context.Context) error { return a.registry.Close() },
 		},
-		{start: func() error { return a.membership.start(a.cfg.cluster(r), a.registry, a.monitor.doctorReport) }, stop: a.membership.stop, kill: a.membership.kill},
+		{
+			start: func() error { return a.membership.start(a.cfg.cluster(r), a.registry, a.monitor.doctorReport) },
+			stop:  a.membership.stop, kill: a.membership.kill,
+		},
 		{
 			start: startFunc(func() { a.registry.Start(a.membership.cluster, a.membership.resolver); a.membership.outliers.Start() }),
 			stop:  stopFunc(func() { a.membership.outliers.Stop(); a.registry.Stop() }),
@@ -79,7 +82,9 @@ func (a *Agent) parts(r resolved) []part {
 					Picker: picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, Feed: n.feed,
 					History: historyBackend{a.locks.leases, a.locks.expected},
 					Elections: allElections{
-						registry.Elections{Registry: a.registry, RequireJoined: n.requireJoined, Inspect: a.locks.inspector(), IsLeaving: a.lifecycle.leaveRequested.Load},
+						registry.Elections{
+							Registry: a.registry, RequireJoined: n.requireJoined, Inspect: a.locks.inspector(), IsLeaving: a.lifecycle.leaveRequested.Load,
+						},
 						a.locks,
 					},
 					Answers: answersBackend{n.answers, n.requireJoined},

@@ -23,5 +23,8 @@ func noneFailed(checks []api.Check) bool {
 // checkReady returns the readiness checks: gossip runs, the agent has joined, and Redis
 // works.
 func (mon *monitor) checkReady(v *cluster.View, cs cluster.Stats) []api.Check {
-	return []api.Check{mon.membership.checkGossip(cs), checkJoined(v, cs, mon.membership.aloneAfterElapsed()), mon.locks.checkRedis(mon.reloader.current.Load().Ready.RequireRedis)}
+	return []api.Check{
+		mon.membership.checkGossip(cs), checkJoined(v, cs, mon.membership.aloneAfterElapsed()),
+		mon.locks.checkRedis(mon.reloader.current.Load().Ready.RequireRedis),
+	}
 }

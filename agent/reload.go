@@ -70,7 +70,8 @@ func (r *reloader) Reload(ctx context.Context) (api.Reload, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.cfg.Reload == nil {
-		return api.Reload{}, api.KindNotReloadable.Problem("the settings of this agent come from a program such as `peer dev`", "change them in that program, or run `peer agent`, which reads peer.yaml")
+		return api.Reload{}, api.KindNotReloadable.Problem("the settings of this agent come from a program such as `peer dev`",
+			"change them in that program, or run `peer agent`, which reads peer.yaml")
 	}
 	next, err := r.readSettingsWithTimeout(&r.disk)
 	r.logWarnings(next)
@@ -145,7 +146,8 @@ func (r *reloader) readSettings() (Config, error) {
 		ours = cluster.Fingerprint(keys[0])
 	}
 	if ours != theirs {
-		err = fmt.Errorf("after a restart this agent would have the gossip key %s, and the others have %s: see `peer help keys`", cmp.Or(ours, "none"), cmp.Or(theirs, "none"))
+		err = fmt.Errorf("after a restart this agent would have the gossip key %s, and the others have %s: see `peer help keys`",
+			cmp.Or(ours, "none"), cmp.Or(theirs, "none"))
 	}
 	return next, next.origins.Locate(config.Wrong("encrypt_file", err))
 }

@@ -83,11 +83,13 @@ func (c Config) services() ([]registry.Service, error) {
 			errs = append(errs, config.Wrong(path+sc.errorPath(e), e))
 		}
 		if seen[s.Key()] {
-			errs = append(errs, config.Wrong(path+".name", fmt.Errorf("service %q: the id %q is used twice; give each instance its own id", text.Clip(s.Name), text.Clip(s.Key()))))
+			errs = append(errs, config.Wrong(path+".name",
+				fmt.Errorf("service %q: the id %q is used twice; give each instance its own id", text.Clip(s.Name), text.Clip(s.Key()))))
 		}
 		for _, k := range s.Checks {
 			if k.ID != "" && checkIDs[k.ID] && !seen[s.Key()] {
-				errs = append(errs, config.Wrong(path, fmt.Errorf("service %q: the check id %q is used twice; give each check its own id", text.Clip(s.Name), text.Clip(k.ID))))
+				errs = append(errs,
+					config.Wrong(path, fmt.Errorf("service %q: the check id %q is used twice; give each check its own id", text.Clip(s.Name), text.Clip(k.ID))))
 			}
 			checkIDs[k.ID] = true
 		}

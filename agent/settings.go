@@ -121,7 +121,8 @@ func Load(src Sources) (Effective, error) {
 		case !fi.Mode().IsRegular():
 			return Config{}, fmt.Errorf("the settings came from %s, %w: restart the agent, or use a regular file", src.File, doctor.ErrReadOnce)
 		case fi.Size() == 0 && hadContent.Load():
-			return Config{}, fmt.Errorf("%s is empty now, possibly because the disk was full: restore the file, or add a comment to it if it is meant to be empty", src.File)
+			return Config{},
+				fmt.Errorf("%s is empty now, possibly because the disk was full: restore the file, or add a comment to it if it is meant to be empty", src.File)
 		}
 		src := src
 		src.Optional = src.Optional && !existed.Load() // a deleted file is an error

@@ -52,7 +52,8 @@ func (e *endpoint) listenSocket() (net.Listener, string, error) {
 			l, err := e.listenAt(path)
 			if err == nil {
 				if name != "peer" {
-					e.logger.Warn("another agent on this host uses the default socket; connect to this agent with "+naming.Choose("the address from Agent.Socket", "--addr"), "socket", path)
+					e.logger.Warn("another agent on this host uses the default socket; connect to this agent with "+
+						naming.Choose("the address from Agent.Socket", "--addr"), "socket", path)
 				}
 				return l, path, nil
 			}
@@ -62,7 +63,8 @@ func (e *endpoint) listenSocket() (net.Listener, string, error) {
 	if errs == nil {
 		return nil, "", nil // this system has no default directory
 	}
-	e.logger.Warn("failed to open a unix socket; operators need a token", "err", text.OneLine(errors.Join(errs...)), "fix", "choose a path with "+naming.Socket())
+	e.logger.Warn("failed to open a unix socket; operators need a token",
+		"err", text.OneLine(errors.Join(errs...)), "fix", "choose a path with "+naming.Socket())
 	return nil, "", nil
 }
 
@@ -90,7 +92,8 @@ func (e *endpoint) listenAt(path string) (net.Listener, error) {
 		}
 		if fi, statErr := os.Lstat(path); statErr == nil {
 			if fi.Mode().Type() != fs.ModeSocket {
-				return nil, config.Wrong("http.socket", fmt.Errorf("%s exists and is not a socket: remove it, or choose another path with %s", path, naming.Socket()))
+				return nil, config.Wrong("http.socket",
+					fmt.Errorf("%s exists and is not a socket: remove it, or choose another path with %s", path, naming.Socket()))
 			}
 			if err := os.Remove(path); err != nil {
 				return nil, fmt.Errorf("remove the socket that an earlier agent left: %w", err)
@@ -125,7 +128,8 @@ func (e *endpoint) maintainSocket() (stop func()) {
 	}
 	err := restart.MarkAlive(rl.path)
 	if err != nil {
-		e.logger.Warn("failed to create a file next to the unix socket; new clients will not wait for a restart", "err", err, "fix", "let the agent's user create that file")
+		e.logger.Warn("failed to create a file next to the unix socket; new clients will not wait for a restart",
+			"err", err, "fix", "let the agent's user create that file")
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup

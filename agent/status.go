@@ -36,7 +36,8 @@ type monitor struct {
 func (mon *monitor) start() {
 	mon.elections = election.StartMonitor(mon.membership.resolver, mon.membership.cluster.Changed)
 	c := doctor.Config{
-		Settings: mon.cfg.doctorSettings(nil), Version: mon.cfg.Version, Cluster: mon.membership.cluster, Locks: mon.locks.client, Status: mon.statusWithoutDisk, Members: mon.membership.Members,
+		Settings: mon.cfg.doctorSettings(nil), Version: mon.cfg.Version, Cluster: mon.membership.cluster,
+		Locks: mon.locks.client, Status: mon.statusWithoutDisk, Members: mon.membership.Members,
 		Summary: func() api.Status { return mon.buildStatus(redisView{}) }, Dial: mon.cfg.Seams.CheckDial, Services: mon.membership.catalog.KnownServices,
 	}
 	if mon.cfg.Reload != nil {
@@ -165,7 +166,9 @@ func unseenMembers(remembered []cluster.Remembered, since time.Time) []api.Statu
 	out := []api.StatusUnseen{}
 	for _, r := range remembered {
 		if !r.Left {
-			out = append(out, api.StatusUnseen{Name: r.Name, Instance: r.Instance.String(), Addr: r.Addr.String(), AbsentMS: r.Absent.Milliseconds(), Since: since})
+			out = append(out, api.StatusUnseen{
+				Name: r.Name, Instance: r.Instance.String(), Addr: r.Addr.String(), AbsentMS: r.Absent.Milliseconds(), Since: since,
+			})
 		}
 	}
 	slices.SortFunc(out, func(a, b api.StatusUnseen) int { return strings.Compare(a.Name, b.Name) })

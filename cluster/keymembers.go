@@ -138,7 +138,8 @@ func (c *Cluster) keyWarnings(s keys.Status) []Warning {
 	if s.FileErr != nil {
 		out = append(out, Warning{
 			Code: "key_file", Text: "the gossip keys have changed and the key file has not: " + s.FileErr.Error(),
-			Fix: "let this user write to " + c.cfg.KeyFile + " and its directory, or free up disk space; the write is retried every 30 seconds. If the file is read-only, put the current keys in it yourself (`peer help keys`)",
+			Fix: "let this user write to " + c.cfg.KeyFile +
+				" and its directory, or free up disk space; the write is retried every 30 seconds. If the file is read-only, put the current keys in it yourself (`peer help keys`)",
 		})
 	}
 	return out

@@ -70,7 +70,9 @@ func ValidateRecordWith(tags map[string]string, services []Service, candidates [
 		s.Draining = true
 		s.DrainReason = ""
 	}
-	_, err := encodeRecord(record{Tags: tags, Services: services, Candidates: candidates, Draining: true, DrainReason: strings.Repeat("<", maxDrainReasonBytes)})
+	_, err := encodeRecord(record{
+		Tags: tags, Services: services, Candidates: candidates, Draining: true, DrainReason: strings.Repeat("<", maxDrainReasonBytes),
+	})
 	return err
 }
 

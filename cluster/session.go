@@ -168,7 +168,8 @@ func (ss *sessions) move(ip netip.Addr, olderDuplicate Instance) error {
 	case olderDuplicate != 0:
 		ss.logger.Warn("another peer with this name started earlier, although the clocks disagree: leaving the name to it", "fix", "rename one of them")
 	default:
-		ss.logger.Warn("another peer has the same instance id, or somebody forged a record of this one: continuing as a new instance", "fix", "if this repeats, encrypt gossip or change its key")
+		ss.logger.Warn("another peer has the same instance id, or somebody forged a record of this one: continuing as a new instance",
+			"fix", "if this repeats, encrypt gossip or change its key")
 	}
 	ss.loop.exec(func(*core.Core) { ss.announcer.setCallOrigin(old.instance) })
 	if err := ss.end(); err != nil {

@@ -160,8 +160,9 @@ func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 	}
 	if at := time.Duration(c.loop.lastStallAt.Load()); at > 0 && c.now()-at < stallWarningTTL {
 		out = append(out, Warning{
-			Code: "stalled", Text: fmt.Sprintf("this host or process was held up for %s in all (stalls: %d)", s.StalledFor.Round(100*time.Millisecond), s.Stalls),
-			Fix: stallFix,
+			Code: "stalled",
+			Text: fmt.Sprintf("this host or process was held up for %s in all (stalls: %d)", s.StalledFor.Round(100*time.Millisecond), s.Stalls),
+			Fix:  stallFix,
 		})
 	}
 	return out

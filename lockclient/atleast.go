@@ -24,7 +24,8 @@ func (l *Lock) AtLeast(d time.Duration) error {
 		return errNilLock
 	}
 	if d < 0 || d > MaxAtLeast || l.req.Limit != script.Exclusive {
-		return fmt.Errorf("keep lock %q for %v: %w: the lock must be exclusive, and the duration must be between 0 and %v", l.req.name, d, ErrBadTTL, MaxAtLeast)
+		return fmt.Errorf("keep lock %q for %v: %w: the lock must be exclusive, and the duration must be between 0 and %v",
+			l.req.name, d, ErrBadTTL, MaxAtLeast)
 	}
 	l.mu.Lock()
 	// Redis need not be asked if it has stored d already, or if the lease lasts longer anyway.

@@ -163,7 +163,8 @@ func (c Config) validate() error {
 		errs = append(errs, err)
 	}
 	if c.QuietAfterStart < 0 || c.WaitReplicas < 0 {
-		errs = append(errs, errors.New(naming.Choose("Config.QuietAfterStart and WaitReplicas", "redis.quiet_after_start and redis.wait_replicas")+" cannot be negative"))
+		errs = append(errs,
+			errors.New(naming.Choose("Config.QuietAfterStart and WaitReplicas", "redis.quiet_after_start and redis.wait_replicas")+" cannot be negative"))
 	}
 	return errors.Join(errs...)
 }

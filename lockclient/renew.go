@@ -115,7 +115,8 @@ func (rn *renewer) renewNow(ctx context.Context, l *Lock, call script.Call) erro
 	case !held:
 		return l.Err()
 	case !allowed:
-		return cmp.Or(context.Cause(ctx), rn.c.timeoutError(fmt.Errorf("%d renewals are still unanswered: %w", lease.MaxRenewalsInFlight, context.DeadlineExceeded)))
+		return cmp.Or(context.Cause(ctx),
+			rn.c.timeoutError(fmt.Errorf("%d renewals are still unanswered: %w", lease.MaxRenewalsInFlight, context.DeadlineExceeded)))
 	}
 	done := make(chan error, 1)
 	started := rn.c.store.tasks.Go(func() {

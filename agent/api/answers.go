@@ -144,7 +144,8 @@ func (h *Handler) Follow(ctx context.Context, since EventID) iter.Seq2[Event, er
 // the event. Output is cut at MaxOutput, and bytes that are not UTF-8 are replaced. It is no
 // error if the sender no longer waits.
 func (h *Handler) Answer(ctx context.Context, id string, exitCode int, output []byte) error {
-	r := AnswerRequest{ID: id, Handler: h.id, Output: string(output[:min(len(output), MaxOutput+utf8.UTFMax)])} // exceed the limit slightly, so that the agent marks the output as truncated
+	// Exceed the limit slightly, so that the agent marks the output as truncated.
+	r := AnswerRequest{ID: id, Handler: h.id, Output: string(output[:min(len(output), MaxOutput+utf8.UTFMax)])}
 	if exitCode >= 0 {
 		r.ExitCode = &exitCode
 	}

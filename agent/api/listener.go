@@ -84,5 +84,6 @@ func (e *untrustedError) Error() string {
 }
 
 func (e *untrustedError) fix() string {
-	return fmt.Sprintf("if the agent does run as that user, set %s=%s; otherwise stop that program (`ss -ltnp` shows it) and start the agent", EnvAgentUser, e.user())
+	return fmt.Sprintf("if the agent does run as that user, set %s=%s; otherwise stop that program (`ss -ltnp` shows it) and start the agent",
+		EnvAgentUser, e.user())
 }

@@ -135,7 +135,9 @@ func (c *Checker) send(s Spec, req *http.Request, read func(*http.Response) erro
 // roundTripHTTP2 sends req over conn, with or without TLS.
 func roundTripHTTP2(conn net.Conn, req *http.Request, read func(*http.Response) error) error {
 	dial := func(context.Context, string, string) (net.Conn, error) { return conn, nil }
-	t := &http.Transport{DialContext: dial, DialTLSContext: dial, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeader, Protocols: new(http.Protocols)}
+	t := &http.Transport{
+		DialContext: dial, DialTLSContext: dial, DisableCompression: true, MaxResponseHeaderBytes: maxResponseHeader, Protocols: new(http.Protocols),
+	}
 	t.Protocols.SetHTTP2(true)
 	t.Protocols.SetUnencryptedHTTP2(true)
 	client, err := t.NewClientConn(req.Context(), req.URL.Scheme, address(req.URL))
@@ -167,7 +169,8 @@ func describeError(err error) string {
 	case errors.As(err, &dns):
 		return "unknown host " + dns.Name
 	case errors.As(err, &op) && op.Op == "remote error": // a TLS alert; with TLS 1.3 it may follow the handshake
-		return "the target refuses the connection (" + op.Err.Error() + "): set tls_server_name if it needs a name; a check has no client certificate, and needs TLS 1.2 or later"
+		return "the target refuses the connection (" + op.Err.Error() +
+			"): set tls_server_name if it needs a name; a check has no client certificate, and needs TLS 1.2 or later"
 	case op != nil:
 		return op.Op + ": " + op.Err.Error()
 	}

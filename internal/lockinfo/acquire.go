@@ -18,7 +18,9 @@ const WaitForever time.Duration = -1
 // Redis has replyTimeout, comes first. Thus the caller can also tell a held lock from a silent
 // Redis. The opposite order would not work: the cancelled wait might have acquired the lock in
 // Redis, and TryAcquire would then report it as held.
-func AcquireWithin(ctx context.Context, c *lockclient.Client, name string, wait, replyTimeout time.Duration, timedOut error, opts []lockclient.Option) (*lockclient.Lock, error) {
+func AcquireWithin(
+	ctx context.Context, c *lockclient.Client, name string, wait, replyTimeout time.Duration, timedOut error, opts []lockclient.Option,
+) (*lockclient.Lock, error) {
 	if wait < 0 {
 		return c.Acquire(ctx, name, opts...)
 	}

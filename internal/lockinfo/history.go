@@ -61,7 +61,8 @@ func ForgetHistory(ctx context.Context, c *lockclient.Client, name string) error
 		return api.KindLockHeld.Problem(fmt.Sprintf("%q runs on %s", held.Name, held.Holder.Node), "stop it on all hosts first")
 	}
 	if err == nil && !existed {
-		return api.KindNoLock.Problem(fmt.Sprintf("%q is not expected: it has never run, or has already been forgotten", name), "see `peer history` for the names")
+		return api.KindNoLock.Problem(fmt.Sprintf("%q is not expected: it has never run, or has already been forgotten", name),
+			"see `peer history` for the names")
 	}
 	return err
 }

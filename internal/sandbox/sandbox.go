@@ -44,7 +44,8 @@ func ProtectHomeHint(path string) string {
 
 // PrivateTmpHint returns the cause and the fix for a path in /tmp or /var/tmp.
 func PrivateTmpHint(path string) string {
-	return fmt.Sprintf("the unit's PrivateTmp= gives the agent its own private %s: use a path in /etc/peer, /var/lib/peer or /run/peer, or %s PrivateTmp=no", path, dropInInstruction)
+	return fmt.Sprintf("the unit's PrivateTmp= gives the agent its own private %s: use a path in /etc/peer, /var/lib/peer or /run/peer, or %s PrivateTmp=no",
+		path, dropInInstruction)
 }
 
 // ProtectSystemHint returns the cause and the fix for a directory that is read-only.

@@ -115,7 +115,8 @@ func readFile(path string) ([]byte, fs.FileInfo, error) {
 		return nil, nil, err
 	}
 	if fi.IsDir() {
-		return nil, nil, fmt.Errorf("%s is a directory, not a regular file: use the path of the file itself (Docker creates a directory if a mount's source is missing)", path)
+		return nil, nil, fmt.Errorf(
+			"%s is a directory, not a regular file: use the path of the file itself (Docker creates a directory if a mount's source is missing)", path)
 	}
 	b, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
 	if len(b) > maxBytes {

@@ -16,12 +16,17 @@ type Limit struct {
 
 // The limits that a LimitLog reports.
 var (
-	Connections  = Limit{"connections", "further connections wait, and serve only one request", "use smaller connection pools, or give the agent more open files and memory; see `peer help capacity`"}
-	OpenFiles    = Limit{"open_files", "new connections wait", "raise the agent's limit on open files (LimitNOFILE, ulimit -n)"}
-	LargeBodies  = Limit{"large_bodies", "further large requests are refused", "send fewer large requests at once"}
-	ReadWaiters  = Limit{"read_waiters", "further long polls return early", "raise http.read_waiters"}
-	Streams      = Limit{"streams", "further event streams are refused", "close some streams, or use long polls"}
-	LockWaiters  = Limit{"lock_waiters", "requests for locks that are not free are refused", "find the long queue with `peer locks`, or raise http.lock_waiters"}
+	Connections = Limit{
+		"connections", "further connections wait, and serve only one request",
+		"use smaller connection pools, or give the agent more open files and memory; see `peer help capacity`",
+	}
+	OpenFiles   = Limit{"open_files", "new connections wait", "raise the agent's limit on open files (LimitNOFILE, ulimit -n)"}
+	LargeBodies = Limit{"large_bodies", "further large requests are refused", "send fewer large requests at once"}
+	ReadWaiters = Limit{"read_waiters", "further long polls return early", "raise http.read_waiters"}
+	Streams     = Limit{"streams", "further event streams are refused", "close some streams, or use long polls"}
+	LockWaiters = Limit{
+		"lock_waiters", "requests for locks that are not free are refused", "find the long queue with `peer locks`, or raise http.lock_waiters",
+	}
 	LocksHeld    = Limit{"locks_held", "requests for locks are refused", "release some locks, or take them from Redis directly"}
 	ServiceHolds = Limit{"service_holds", "further announcements are refused", "announce each service once per process"}
 

@@ -49,7 +49,8 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	if q.Policy != "" {
 		p, err := selector.ParsePolicy(string(q.Policy))
 		if err != nil {
-			return api.Next{}, api.KindBadRequest.Problem(fmt.Sprintf("%v, %s", err, api.PolicyOwner), "use one of these policies, or omit the policy for round_robin")
+			return api.Next{}, api.KindBadRequest.Problem(fmt.Sprintf("%v, %s", err, api.PolicyOwner),
+				"use one of these policies, or omit the policy for round_robin")
 		}
 		policy = p
 	}
@@ -242,7 +243,8 @@ func (c *Catalog) splitLists(q api.NextQuery) api.NextQuery {
 // some instance of the service.
 func (c *Catalog) splitAtCommas(service string, values []string, isKnownValue func(*Endpoint, string) bool) (out []string) {
 	for _, v := range values {
-		if s := c.State().Find(service); s != nil && strings.Contains(v, ",") && slices.ContainsFunc(s.Endpoints, func(e *Endpoint) bool { return isKnownValue(e, v) }) {
+		if s := c.State().Find(service); s != nil && strings.Contains(v, ",") &&
+			slices.ContainsFunc(s.Endpoints, func(e *Endpoint) bool { return isKnownValue(e, v) }) {
 			out = append(out, v)
 			continue
 		}

@@ -22,7 +22,8 @@ func (c *Catalog) nextOwner(q api.NextQuery) (api.Next, error) {
 	state := c.State()
 	shardID, err := election.InstanceForKey(state.view, q.Service, q.Key)
 	if err != nil {
-		return api.Next{}, api.KindNoOwner.Problem(err.Error(), "see `peer shards`; start candidates with "+hint.Command("peer elect --shards K --service %v", q.Service))
+		return api.Next{}, api.KindNoOwner.Problem(err.Error(),
+			"see `peer shards`; start candidates with "+hint.Command("peer elect --shards K --service %v", q.Service))
 	}
 	problem := "has no owner"
 	if service := state.Find(q.Service); service != nil {
@@ -51,5 +52,6 @@ func (e *Endpoint) matches(q api.NextQuery) bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(q.Exclude, e.matchesRef) && !slices.ContainsFunc(q.ServiceTags, func(t string) bool { return !slices.Contains(e.Service.Tags, t) })
+	return !slices.ContainsFunc(q.Exclude, e.matchesRef) &&
+		!slices.ContainsFunc(q.ServiceTags, func(t string) bool { return !slices.Contains(e.Service.Tags, t) })
 }

@@ -85,7 +85,8 @@ func (s *Service) Tags() []string {
 // apiInstance converts an endpoint to its API form. selected is the status of the eligible instances.
 func (c *Catalog) apiInstance(e *Endpoint, selected rotation.Status) api.ServiceInstance {
 	out := api.ServiceInstance{
-		ID: e.Service.Key(), Node: e.Member.Name, Addr: e.Addr(), Port: e.Port(), Tags: e.Service.Tags, Weight: e.Weight(), Health: api.ServiceHealth(e.Service.Health),
+		ID: e.Service.Key(), Node: e.Member.Name, Addr: e.Addr(), Port: e.Port(),
+		Tags: e.Service.Tags, Weight: e.Weight(), Health: api.ServiceHealth(e.Service.Health),
 		HealthCause: e.Service.HealthCause,
 		Meta:        e.Service.Meta, State: api.State(e.Member.State), Eligible: e.Status() == selected, Damped: e.isFallback(),
 		AgentRestarting: e.Restarting, NodeTags: e.Member.Tags, RTTMS: text.Millis(e.Member.RTT()), Self: e.Member.Self,

@@ -273,7 +273,9 @@ func (s *State) applyEdits(name string, edits []edit, restartingByService map[st
 // withEdits returns a copy of s with edits applied, which must be sorted by member, as in a View.
 // restarting replaces s.restarting, and index is the new State.Version.
 func (s *Service) withEdits(edits []edit, restarting []*Endpoint, index uint64) *Service {
-	out := &Service{Name: s.Name, Index: s.Index, reported: make([]*Endpoint, 0, len(s.reported)+len(edits)), changes: s.changes, completeAfter: s.completeAfter}
+	out := &Service{
+		Name: s.Name, Index: s.Index, reported: make([]*Endpoint, 0, len(s.reported)+len(edits)), changes: s.changes, completeAfter: s.completeAfter,
+	}
 	rest := s.reported
 	var changes []change
 	for _, e := range edits {

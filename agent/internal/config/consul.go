@@ -71,7 +71,9 @@ func (l *loader) decodeService(n *node, path string, v reflect.Value) {
 		// duplicates.
 		l.origins[path] = nonConsulKeys[0].at
 		for _, key := range nonConsulKeys {
-			l.fail(key, path, "the key %s makes this a Consul service definition, which has no key %s here: use either Consul's keys or peer's (see `peer help moving`)", quote(consulOnlyKey), quote(key.text))
+			l.fail(key, path,
+				"the key %s makes this a Consul service definition, which has no key %s here: use either Consul's keys or peer's (see `peer help moving`)",
+				quote(consulOnlyKey), quote(key.text))
 		}
 	default:
 		l.decodeConsulService(n, path, v)

@@ -105,11 +105,13 @@ func (l *loader) readConfD(dir string) {
 		switch fi, err := os.Stat(file); {
 		case isIgnoredName(e.Name()):
 		case e.IsDir():
-			l.warn(Origin{Name: file}, "", "directories in conf.d are not read: move this directory's files into conf.d itself, or move the directory elsewhere")
+			l.warn(Origin{Name: file}, "",
+				"directories in conf.d are not read: move this directory's files into conf.d itself, or move the directory elsewhere")
 		case strings.EqualFold(ext, ".hcl"):
 			l.warn(Origin{Name: file}, "", "this file is not read, because %s; then add .disabled to this file's name", msgNoHCL)
 		case ext != ".yaml" && ext != ".yml":
-			l.warn(Origin{Name: file}, "", "this file is not read, because its name does not end in .yaml or .yml: if it is YAML or JSON, rename it; otherwise add .disabled to its name")
+			l.warn(Origin{Name: file}, "",
+				"this file is not read, because its name does not end in .yaml or .yml: if it is YAML or JSON, rename it; otherwise add .disabled to its name")
 		case err == nil && !fi.Mode().IsRegular():
 			l.addError(notRegularError(file))
 		default:
@@ -142,7 +144,8 @@ func (l *loader) checkSecretsPrivate(file string) error {
 		}
 		if _, hasSecret := s.Redact(l.value(s.Path).String()); hasSecret {
 			errs = append(errs, &Mistake{Path: s.Path, At: at, Err: fmt.Errorf(
-				"it has a password, and others may read this file (mode %04o): %s, or put the password into a separate file", fi.Mode().Perm(), hint.Line("chmod 600 %s", file))})
+				"it has a password, and others may read this file (mode %04o): %s, or put the password into a separate file",
+				fi.Mode().Perm(), hint.Line("chmod 600 %s", file))})
 		}
 	}
 	return errors.Join(errs...)

@@ -138,7 +138,8 @@ func (l *loader) rejectSecretFlag(s Setting, values []string) error {
 		return nil
 	}
 	return &Mistake{Path: s.Path, At: Origin{Name: "--" + s.Flag}, Err: fmt.Errorf(
-		"it carries a password, which every user on this host can read in the list of processes; set %s instead, or put the password in a separate file", s.Variable())}
+		"it carries a password, which every user on this host can read in the list of processes; set %s instead, or put the password in a separate file",
+		s.Variable())}
 }
 
 // parseEnviron converts KEY=VALUE strings to a map.

@@ -35,62 +35,149 @@ type Setting struct {
 
 // Settings has every setting, in the order of documentation and of peer.yaml.
 var Settings = []Setting{
-	{Path: "name", Flag: "name", Help: "use `NAME` as this member's name, which must be unique in the cluster", UnsetHelp: "the host name", Example: "web-1", Check: checkMemberName},
+	{
+		Path: "name", Flag: "name", Help: "use `NAME` as this member's name, which must be unique in the cluster",
+		UnsetHelp: "the host name", Example: "web-1", Check: checkMemberName,
+	},
 	{Path: "cluster", Flag: "cluster", Help: "only join members that have the same cluster `LABEL`", Default: "peer", Check: checkLabel},
 	{Path: "tags", Flag: "tag", Help: "tag this member with `K=V`", Example: "{role: web, rack: r1}", Reloadable: true},
 	{Path: "zone_tag", Help: "read each member's zone from the tag `NAME`, and prefer instances in this member's zone", UnsetHelp: "none", Example: "zone"},
 
-	{Path: "bind", Flag: "bind", Help: "listen for gossip at `HOST:PORT`, over UDP and TCP", UnsetHelp: "127.0.0.1:7946; with a key 0.0.0.0:7946", Example: "0.0.0.0:7946", Check: checkBind},
-	{Path: "advertise", Flag: "advertise", Help: "tell others to reach this member at `HOST[:PORT]`", UnsetHelp: "the address used to reach the seeds", Example: "10.0.0.1:7946", Check: checkAdvertise},
-	{Path: "join", Flag: "join", Help: "join through the seed (another agent) at `HOST[:PORT]`, retrying until it responds", Example: "[peer-1, peer-2]", Check: checkSeed, Reloadable: true},
-	{Path: "alone_after", Flag: "alone-after", Help: "report ready after `DURATION` even if no other member is found; keep trying the seeds", UnsetHelp: "never", Example: "10s"},
+	{
+		Path: "bind", Flag: "bind", Help: "listen for gossip at `HOST:PORT`, over UDP and TCP",
+		UnsetHelp: "127.0.0.1:7946; with a key 0.0.0.0:7946", Example: "0.0.0.0:7946", Check: checkBind,
+	},
+	{
+		Path: "advertise", Flag: "advertise", Help: "tell others to reach this member at `HOST[:PORT]`",
+		UnsetHelp: "the address used to reach the seeds", Example: "10.0.0.1:7946", Check: checkAdvertise,
+	},
+	{
+		Path: "join", Flag: "join", Help: "join through the seed (another agent) at `HOST[:PORT]`, retrying until it responds",
+		Example: "[peer-1, peer-2]", Check: checkSeed, Reloadable: true,
+	},
+	{
+		Path: "alone_after", Flag: "alone-after",
+		Help: "report ready after `DURATION` even if no other member is found; keep trying the seeds", UnsetHelp: "never", Example: "10s",
+	},
 	{Path: "ephemeral", Flag: "ephemeral", Help: "have the cluster forget this member a minute after it fails or leaves", Default: "false"},
-	{Path: "encrypt_file", Flag: "encrypt-file", Help: "read the gossip key from `FILE` (see peer keygen)", Example: "/var/lib/peer/gossip.key", Check: checkKeyFile},
+	{
+		Path: "encrypt_file", Flag: "encrypt-file", Help: "read the gossip key from `FILE` (see peer keygen)",
+		Example: "/var/lib/peer/gossip.key", Check: checkKeyFile,
+	},
 	{Path: "gossip_insecure", Flag: "gossip-insecure", Help: "allow gossip on a non-loopback address without a key, on a network you trust", Default: "false"},
-	{Path: "data_dir", Flag: "data-dir", Help: "keep known members, registered services, tags and drain status in `DIR` across restarts", Example: "/var/lib/peer"},
+	{
+		Path: "data_dir", Flag: "data-dir",
+		Help: "keep known members, registered services, tags and drain status in `DIR` across restarts", Example: "/var/lib/peer",
+	},
 	{Path: "forget_after", Help: "how long (`TIME`) to remember a member that has failed or left", Default: "72h"},
 	{Path: "key_grace", Help: "how long (`TIME`) to accept the old key after a key rotation, so that absent members can rejoin", Default: "72h"},
 
-	{Path: "http.addr", Flag: "http", Help: "serve the HTTP API and status page at `HOST:PORT`; none turns this off", Default: "127.0.0.1:7980", Check: orNone(hostPort(7980)), IsForClients: isClientAddress},
-	{Path: "http.socket", Flag: "socket", Help: "also serve the HTTP API on the unix socket `PATH`; none turns this off", UnsetHelp: "/run/peer/peer.sock, else peer.sock in $XDG_RUNTIME_DIR/peer or /tmp/peer-uidUID", Example: "/run/peer/peer.sock", Check: checkSocketPath},
-	{Path: "http.token_file", Help: "read a token from this private `FILE`, and require TCP clients to send it", Example: "/etc/peer/http.token", Check: checkSecretFile, Reloadable: true, WatchFile: true},
-	{Path: "http.allowed_hosts", Help: "accept requests for this host `NAME`, in addition to localhost and the agent's address", Example: "[peer.example.net]", Check: checkAllowedHost, Reloadable: true},
-	{Path: "http.insecure", Flag: "http-insecure", Help: "allow HTTP on a non-loopback address without requiring a token or TLS, on a network you trust", Default: "false"},
+	{
+		Path: "http.addr", Flag: "http", Help: "serve the HTTP API and status page at `HOST:PORT`; none turns this off",
+		Default: "127.0.0.1:7980", Check: orNone(hostPort(7980)), IsForClients: isClientAddress,
+	},
+	{
+		Path: "http.socket", Flag: "socket", Help: "also serve the HTTP API on the unix socket `PATH`; none turns this off",
+		UnsetHelp: "/run/peer/peer.sock, else peer.sock in $XDG_RUNTIME_DIR/peer or /tmp/peer-uidUID", Example: "/run/peer/peer.sock", Check: checkSocketPath,
+	},
+	{
+		Path: "http.token_file", Help: "read a token from this private `FILE`, and require TCP clients to send it",
+		Example: "/etc/peer/http.token", Check: checkSecretFile, Reloadable: true, WatchFile: true,
+	},
+	{
+		Path: "http.allowed_hosts", Help: "accept requests for this host `NAME`, in addition to localhost and the agent's address",
+		Example: "[peer.example.net]", Check: checkAllowedHost, Reloadable: true,
+	},
+	{
+		Path: "http.insecure", Flag: "http-insecure",
+		Help: "allow HTTP on a non-loopback address without requiring a token or TLS, on a network you trust", Default: "false",
+	},
 	{Path: "http.pprof", Help: "serve Go profiles to operators on the unix socket, under /debug/pprof/", Default: "false", Reloadable: true},
 	{Path: "http.lock_waiters", Help: "maximum `NUMBER` of clients that can wait for locks through this agent", Default: "1000", Check: checkWaiterLimit},
-	{Path: "http.read_waiters", Help: "maximum `NUMBER` of blocking reads, counted separately for the HTTP API and the Consul API", Default: "10000", Check: checkWaiterLimit},
-	{Path: "http.tls.cert_file", Help: "serve the HTTP API over TLS with the certificate in `FILE`", Example: "/etc/peer/tls.crt", Check: checkReadable, Reloadable: true, WatchFile: true},
-	{Path: "http.tls.key_file", Help: "read the server certificate's key from this private `FILE`", Example: "/etc/peer/tls.key", Check: checkSecretFile, Reloadable: true, WatchFile: true},
-	{Path: "http.tls.client_ca_file", Help: "require client certificates signed by a CA in `FILE`", Example: "/etc/peer/clients.pem", Check: checkReadable, Reloadable: true, WatchFile: true},
+	{
+		Path: "http.read_waiters", Help: "maximum `NUMBER` of blocking reads, counted separately for the HTTP API and the Consul API",
+		Default: "10000", Check: checkWaiterLimit,
+	},
+	{
+		Path: "http.tls.cert_file", Help: "serve the HTTP API over TLS with the certificate in `FILE`",
+		Example: "/etc/peer/tls.crt", Check: checkReadable, Reloadable: true, WatchFile: true,
+	},
+	{
+		Path: "http.tls.key_file", Help: "read the server certificate's key from this private `FILE`",
+		Example: "/etc/peer/tls.key", Check: checkSecretFile, Reloadable: true, WatchFile: true,
+	},
+	{
+		Path: "http.tls.client_ca_file", Help: "require client certificates signed by a CA in `FILE`",
+		Example: "/etc/peer/clients.pem", Check: checkReadable, Reloadable: true, WatchFile: true,
+	},
 
 	{Path: "services", Help: "the services on this host; you can also add them with peer services register", Example: servicesExample, Reloadable: true},
 
-	{Path: "dns.addr", Flag: "dns", Help: "answer DNS queries for members and services at `HOST:PORT`, such as 127.0.0.1:8600", UnsetHelp: "none", Example: "127.0.0.1:8600", Check: hostPort(8600), Reloadable: true},
-	{Path: "dns.domain", Help: "serve DNS names under the domain `NAME`, as in web.service.peer and web-1.node.peer", Default: "peer", Check: checkDNSDomain, Reloadable: true},
-	{Path: "dns.a_record_limit", Help: "maximum `NUMBER` of addresses in a DNS response; 0 means no limit", Default: "0", Check: checkNotNegative, Reloadable: true},
+	{
+		Path: "dns.addr", Flag: "dns", Help: "answer DNS queries for members and services at `HOST:PORT`, such as 127.0.0.1:8600",
+		UnsetHelp: "none", Example: "127.0.0.1:8600", Check: hostPort(8600), Reloadable: true,
+	},
+	{
+		Path: "dns.domain", Help: "serve DNS names under the domain `NAME`, as in web.service.peer and web-1.node.peer",
+		Default: "peer", Check: checkDNSDomain, Reloadable: true,
+	},
+	{
+		Path: "dns.a_record_limit", Help: "maximum `NUMBER` of addresses in a DNS response; 0 means no limit",
+		Default: "0", Check: checkNotNegative, Reloadable: true,
+	},
 	{Path: "dns.insecure", Help: "allow DNS on a non-loopback address, on a network you trust", Default: "false", Reloadable: true},
-	{Path: "consul.addr", Flag: "consul", Help: "serve Consul's service registration and discovery API at `HOST:PORT`, such as 127.0.0.1:8500", UnsetHelp: "none", Example: "127.0.0.1:8500", Check: hostPort(8500)},
+	{
+		Path: "consul.addr", Flag: "consul", Help: "serve Consul's service registration and discovery API at `HOST:PORT`, such as 127.0.0.1:8500",
+		UnsetHelp: "none", Example: "127.0.0.1:8500", Check: hostPort(8500),
+	},
 	{Path: "consul.insecure", Help: "allow the Consul API on a non-loopback address, on a network you trust", Default: "false"},
 
-	{Path: "redis.url", Flag: "redis", Help: "store locks in Redis at `URL`; use PEER_REDIS_URL if it contains a password", UnsetHelp: "no locks", Example: "redis://10.0.0.9:6379", Check: checkRedisURL, Overrides: overriddenByRedisURL, Redact: lockclient.RedactURL},
+	{
+		Path: "redis.url", Flag: "redis", Help: "store locks in Redis at `URL`; use PEER_REDIS_URL if it contains a password", UnsetHelp: "no locks",
+		Example: "redis://10.0.0.9:6379", Check: checkRedisURL, Overrides: overriddenByRedisURL, Redact: lockclient.RedactURL,
+	},
 	{Path: "redis.username", Help: "log in to Redis as the user `NAME`", Example: "peer"},
 	{Path: "redis.password_file", Help: "read the Redis password from this private `FILE`", Example: "/etc/peer/redis.password", Check: checkSecretFile},
-	{Path: "redis.sentinel_password_file", Help: "read the Sentinel password from this private `FILE`", Example: "/etc/peer/sentinel.password", Check: checkSecretFile},
+	{
+		Path: "redis.sentinel_password_file", Help: "read the Sentinel password from this private `FILE`",
+		Example: "/etc/peer/sentinel.password", Check: checkSecretFile,
+	},
 	{Path: "redis.prefix", Help: "prefix every Redis key with `TEXT`", Default: "peer:", Check: checkRedisPrefix},
 	{Path: "redis.wait_replicas", Flag: "wait-replicas", Help: "grant a lock only when `N` Redis replicas have it", Default: "0", Check: checkNotNegative},
-	{Path: "redis.quiet_after_start", Help: "how long (`TIME`) to wait before granting locks after Redis starts; use the same value on all hosts", Default: "0s"},
-	{Path: "redis.history", Help: "record each run of peer lock, peer elect and peer watch in the history (`BOOL`: true or false)", Default: "true", Check: oneOf("true", "false")},
-	{Path: "redis.tls.ca_file", Help: "verify the Redis server's certificate with the CA in `FILE`, for a rediss:// URL", UnsetHelp: "the system's CAs", Example: "/etc/peer/redis-ca.pem", Check: checkReadable},
+	{
+		Path: "redis.quiet_after_start",
+		Help: "how long (`TIME`) to wait before granting locks after Redis starts; use the same value on all hosts", Default: "0s",
+	},
+	{
+		Path: "redis.history", Help: "record each run of peer lock, peer elect and peer watch in the history (`BOOL`: true or false)",
+		Default: "true", Check: oneOf("true", "false"),
+	},
+	{
+		Path: "redis.tls.ca_file", Help: "verify the Redis server's certificate with the CA in `FILE`, for a rediss:// URL",
+		UnsetHelp: "the system's CAs", Example: "/etc/peer/redis-ca.pem", Check: checkReadable,
+	},
 	{Path: "redis.tls.cert_file", Help: "use the client certificate in `FILE`, if Redis requires one", Example: "/etc/peer/redis.crt", Check: checkReadable},
 	{Path: "redis.tls.key_file", Help: "read the client certificate's key from this private `FILE`", Example: "/etc/peer/redis.key", Check: checkSecretFile},
-	{Path: "redis.tls.server_name", Help: "expect `NAME` in every Redis server's certificate, for a Cluster that announces IP addresses", UnsetHelp: "the host that peer connects to", Example: "redis.example.com", Check: checkServerName},
+	{
+		Path: "redis.tls.server_name", Help: "expect `NAME` in every Redis server's certificate, for a Cluster that announces IP addresses",
+		UnsetHelp: "the host that peer connects to", Example: "redis.example.com", Check: checkServerName,
+	},
 
 	{Path: "ready.require_redis", Help: "report not ready while Redis is down", Default: "false", Reloadable: true},
 
-	{Path: "access.operator_group", Help: "give members of `GROUP` full access on the unix socket, like root and the agent's own user", UnsetHelp: "none", Example: "peer", Check: checkGroup, Reloadable: true},
-	{Path: "access.user_group", Help: "only members of `GROUP` may take locks and register services", UnsetHelp: "everybody", Example: "deploy", Check: checkGroup, Reloadable: true},
+	{
+		Path: "access.operator_group", Help: "give members of `GROUP` full access on the unix socket, like root and the agent's own user",
+		UnsetHelp: "none", Example: "peer", Check: checkGroup, Reloadable: true,
+	},
+	{
+		Path: "access.user_group", Help: "only members of `GROUP` may take locks and register services",
+		UnsetHelp: "everybody", Example: "deploy", Check: checkGroup, Reloadable: true,
+	},
 
-	{Path: "log.level", Flag: "log-level", Help: "log at `LEVEL`: trace, debug, info, warn or error", Default: "info", Check: oneOf("trace", "debug", "info", "warn", "error"), Reloadable: true},
+	{
+		Path: "log.level", Flag: "log-level", Help: "log at `LEVEL`: trace, debug, info, warn or error",
+		Default: "info", Check: oneOf("trace", "debug", "info", "warn", "error"), Reloadable: true,
+	},
 	{Path: "log.format", Flag: "log-format", Help: "log as `FORMAT`: text or json", Default: "text", Check: oneOf("text", "json")},
 }
 

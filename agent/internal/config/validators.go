@@ -158,7 +158,8 @@ func GroupID(name string) (int, error) {
 	}
 	g, err := user.LookupGroup(name)
 	if err != nil {
-		return 0, fmt.Errorf("%q: this host has no such group in /etc/group; create it with groupadd, or for a group from LDAP write the id that %s shows", name, hint.Command("getent group %s", name))
+		return 0, fmt.Errorf("%q: this host has no such group in /etc/group; create it with groupadd, or for a group from LDAP write the id that %s shows",
+			name, hint.Command("getent group %s", name))
 	}
 	return strconv.Atoi(g.Gid)
 }

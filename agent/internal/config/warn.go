@@ -45,17 +45,26 @@ var rules = sync.OnceValue(func() []rule {
 	}
 	const expand = ", which peer does not expand: write the value itself"
 	return []rule{
-		{nil, re(`^[\s\pZ]|[\s\pZ]$|[\x{200b}\x{2060}\x{feff}]`), "the value includes an invisible character, or has white space or a line ending around it: remove that character"},
+		{
+			nil, re(`^[\s\pZ]|[\s\pZ]$|[\x{200b}\x{2060}\x{feff}]`),
+			"the value includes an invisible character, or has white space or a line ending around it: remove that character",
+		},
 		{isFlagOrVariable, re(`^# |\s#`), "what looks like a comment is part of the value: put comments on lines of their own"},
 		{nil, re(`^\\?["'“”„‘’]`), "the quotes are part of the value: remove them"},
-		{nil, re("\\$\\{[A-Za-z_]|\\$\\([A-Za-z_]|\\$[A-Z_][A-Z0-9_]+\\b|^\\$[a-z]|%[A-Z_]{3,}%|^`.+`$"), "it has a variable or a command substitution" + expand},
+		{
+			nil, re("\\$\\{[A-Za-z_]|\\$\\([A-Za-z_]|\\$[A-Z_][A-Z0-9_]+\\b|^\\$[a-z]|%[A-Z_]{3,}%|^`.+`$"),
+			"it has a variable or a command substitution" + expand,
+		},
 		{rejectsTemplates, re(`\{\{.*\}\}|<%.*%>|^<[\w -]+>$`), "it has a template placeholder" + expand},
 		{nil, re(`^~[\w.-]*/|^~$`), "it begins with ~, which peer does not expand: use an absolute path"},
 		{isFlagOrVariable, re(`^--[a-z]`), "its value looks like a flag, so the real value is probably missing: add it"},
 		{isNotFreeText, re(`^(?i:none|null|nil|undefined|off|false|disabled)$`), "this word does not turn the setting off: leave the setting out"},
 		{nil, re("^" + regexp.QuoteMeta(RedactedText) + "$"), "this is what `peer config show` prints in place of a secret: write the real value"},
 		{nil, re("=" + regexp.QuoteMeta(secret.Mask)), "`peer config show` prints " + secret.Mask + " in place of a secret: write the real value"},
-		{only("tags"), re(`[,;\s][\w.-]+=`), "this looks like several tags, but is read as one: repeat --tag for each, or separate them with commas in PEER_TAGS"},
+		{
+			only("tags"), re(`[,;\s][\w.-]+=`),
+			"this looks like several tags, but is read as one: repeat --tag for each, or separate them with commas in PEER_TAGS",
+		},
 		{only("redis.url"), re(`^rediss?://([^/]*@)?(:\d+)?(/|$)`), "it names no host, so localhost is used: write the host"},
 		{only("redis.url"), re(`#`), "what follows # is ignored: remove it"},
 		{only("redis.url"), re(`[?&]sentinel_password=[^&]*\+`), "a + in sentinel_password stands for a space: write + as %2B, and a space as %20"},
@@ -133,7 +142,8 @@ func (l *loader) warnExplicitZero(s *Setting, v reflect.Value) {
 // forgotten, as in redis://PASSWORD@host.
 func (l *loader) warnMissingPassword() {
 	if hasLoneUser(l.value("redis.url").String()) && l.value("redis.password_file").IsZero() {
-		l.warn(l.origins["redis.url"], "redis.url", "it has a user but no password, so peer does not log in: write redis://:PASSWORD@HOST, or set redis.password_file")
+		l.warn(l.origins["redis.url"], "redis.url",
+			"it has a user but no password, so peer does not log in: write redis://:PASSWORD@HOST, or set redis.password_file")
 	}
 }
 
@@ -157,7 +167,8 @@ const variablePrefix = "PEER_"
 // clients, set by peer for a command that it runs, or set by Kubernetes for a Service called peer
 // or peer-NAME.
 var otherVariables = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^PEER_((CONFIG|HTTP_(CA|CERT|KEY)_FILE|HTTP_AGENT_USER|REDIS_URL_CUT)=|(LOCK|EVENT|WATCH|TEST)_|\w*(SERVICE_(HOST|PORT)|PORT_\d+_(TCP|UDP)|PORT=(tcp|udp)://))`)
+	return regexp.MustCompile(
+		`^PEER_((CONFIG|HTTP_(CA|CERT|KEY)_FILE|HTTP_AGENT_USER|REDIS_URL_CUT)=|(LOCK|EVENT|WATCH|TEST)_|\w*(SERVICE_(HOST|PORT)|PORT_\d+_(TCP|UDP)|PORT=(tcp|udp)://))`)
 })
 
 // CheckUnknownVariables returns a warning for every environment variable that sets nothing, but

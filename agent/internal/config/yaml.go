@@ -147,7 +147,8 @@ func (r *resolver) resolve(src ast.Node) *node {
 		target := r.anchors[name]
 		switch {
 		case target == nil:
-			r.fail(n.at, fmt.Errorf("the alias %s has no anchor before it in this file: define the anchor, or put a value that begins with * in quotes", quote("*"+name)))
+			r.fail(n.at, fmt.Errorf("the alias %s has no anchor before it in this file: define the anchor, or put a value that begins with * in quotes",
+				quote("*"+name)))
 		case r.size <= maxFileSize:
 			r.size += target.size
 			return target

@@ -27,7 +27,8 @@ const (
 var unsupportedKeys = map[string]string{
 	"script": reasonNoScripts, "args": reasonNoScripts, "scriptargs": reasonNoScripts, "dockercontainerid": reasonNoScripts,
 	"kind": reasonNoMesh, "connect": reasonNoMesh, "proxy": reasonNoMesh,
-	"udp": reasonNoCheckType, "h2ping": reasonNoCheckType, "tcpusetls": reasonNoCheckType, "osservice": reasonNoCheckType, "aliasnode": reasonNoCheckType, "aliasservice": reasonNoCheckType,
+	"udp": reasonNoCheckType, "h2ping": reasonNoCheckType, "tcpusetls": reasonNoCheckType,
+	"osservice": reasonNoCheckType, "aliasnode": reasonNoCheckType, "aliasservice": reasonNoCheckType,
 	"body":       "peer's HTTP checks send no body; use a path that needs none",
 	"socketpath": "peer announces network addresses only; set Port",
 	"ports":      "an instance has one port; register a separate instance for each port",

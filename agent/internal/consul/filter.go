@@ -42,7 +42,10 @@ func newFilter(text string, item any) (*bexpr.Evaluator, error) {
 		return nil, err
 	}
 	if patternsSize(tree, maxPatternsSize) > maxPatternsSize {
-		return nil, fmt.Errorf("its regular expressions are too large: shorten them to %d bytes, write * or + for large counts such as {500}, keep those with classes such as \\pL very short, and use (?i) with few ranges beyond ASCII", maxPatternsSize)
+		return nil,
+			fmt.Errorf(
+				"its regular expressions are too large: shorten them to %d bytes, write * or + for large counts such as {500}, keep those with classes such as \\pL very short, and use (?i) with few ranges beyond ASCII",
+				maxPatternsSize)
 	}
 	return bexpr.CreateEvaluatorForType(text, nil, item)
 }

@@ -37,7 +37,8 @@ func (h WriteHandler) withWriteAccess(f func(*http.Request, query) error) serveF
 		// The setting consul.insecure opens only reads to the network, not writes.
 		from, _ := netip.ParseAddrPort(r.RemoteAddr)
 		if !from.Addr().IsLoopback() && !h.Insecure && !access.CallerOf(r.Context()).IsOperator() {
-			return statusError(http.StatusForbidden, "Permission denied: a write from beyond loopback needs the token; set the agent's http.token_file, or http.insecure on a network you trust")
+			return statusError(http.StatusForbidden,
+				"Permission denied: a write from beyond loopback needs the token; set the agent's http.token_file, or http.insecure on a network you trust")
 		}
 		return f(r, q)
 	}
@@ -155,7 +156,8 @@ func (h WriteHandler) registerCheck(r *http.Request, q query) error {
 	case c.Name == "":
 		return statusError(http.StatusBadRequest, "Missing check name")
 	case c.ServiceID == "":
-		return statusError(http.StatusBadRequest, "a check without ServiceID is not supported: peer checks services, not hosts; add it to each service, or take the host out with /v1/agent/maintenance")
+		return statusError(http.StatusBadRequest,
+			"a check without ServiceID is not supported: peer checks services, not hosts; add it to each service, or take the host out with /v1/agent/maintenance")
 	}
 	var shortened []string
 	err = h.updateService(r, c.ServiceID, func(s *registry.Service) error {

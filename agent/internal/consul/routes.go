@@ -32,7 +32,9 @@ func New(source Source, writes WriteHandler, acquireWaitSlot WaitSlotFunc) https
 		writes.Logger = hclog.NewNullLogger()
 	}
 	writes.shortenedLog = new(httpserver.ClientLog)
-	h := &handler{source: source, writes: writes, acquireWaitSlot: acquireWaitSlot, indexOffset: uint64(time.Now().UnixMilli()), reads: map[string]*sharedRead{}}
+	h := &handler{
+		source: source, writes: writes, acquireWaitSlot: acquireWaitSlot, indexOffset: uint64(time.Now().UnixMilli()), reads: map[string]*sharedRead{},
+	}
 	write := writes.withWriteAccess
 	h.routes = []route{ // the first match wins
 		{registerServicePath, access.Use, nil, write(writes.register)},
@@ -139,7 +141,10 @@ var unsupportedPaths = []struct{ prefixes, why string }{
 	{"kv txn", "peer has no key-value store; use etcd, Consul or your Redis"},
 	{"session", "peer has no sessions; take locks with `peer lock`, and elect leaders with `peer elect`"},
 	{"connect agent/connect catalog/connect health/connect health/ingress config discovery-chain", reasonNoMesh},
-	{"catalog/register catalog/deregister", "a host's services can only be changed through that host's agent; use /v1/agent/service/register or deregister there"},
+	{
+		"catalog/register catalog/deregister",
+		"a host's services can only be changed through that host's agent; use /v1/agent/service/register or deregister there",
+	},
 	{"acl", "peer has no ACL system; see `peer help security` for its access levels and token"},
 	{"query", "peer has no prepared queries; use /v1/health/service with ?passing, ?tag and ?near"},
 	{"event", "peer's events are not part of this API; use `peer event` and `peer watch --event`"},
@@ -148,7 +153,8 @@ var unsupportedPaths = []struct{ prefixes, why string }{
 // unknownPathError returns a 501 for a path in unsupportedPaths, and a 404 for any other.
 func unknownPathError(p string) error {
 	if p == "/" || strings.HasPrefix(p+"/", "/ui/") {
-		return statusError(http.StatusNotFound, "Invalid URL path: this port serves only Consul's API; the status page is at the agent's http.addr, by default http://127.0.0.1:7980/")
+		return statusError(http.StatusNotFound,
+			"Invalid URL path: this port serves only Consul's API; the status page is at the agent's http.addr, by default http://127.0.0.1:7980/")
 	}
 	for _, d := range unsupportedPaths {
 		for prefix := range strings.FieldsSeq(d.prefixes) {

@@ -53,5 +53,6 @@ func checkClock(d *diagnosis, name string, ahead, uncertainty time.Duration, sol
 		reference = "that of " + soleReference
 		fix = "synchronize the clocks of both hosts with NTP"
 	}
-	d.addFinding(name, "clock", fmt.Sprintf("its clock is %s %s %s", text.ShortDuration(ahead.Abs()), direction, reference), fix+"; `timedatectl` shows the state")
+	d.addFinding(name, "clock", fmt.Sprintf("its clock is %s %s %s", text.ShortDuration(ahead.Abs()), direction, reference),
+		fix+"; `timedatectl` shows the state")
 }

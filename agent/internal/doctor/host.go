@@ -175,21 +175,26 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 		return
 	case errors.As(err, &u):
 		d.redisUnavailable = true
-		d.addFinding("redis", "redis_"+strings.NewReplacer(" ", "_", "-", "_").Replace(string(u.Cause)), fmt.Sprintf("locks do not work at %s: %v", u.Addr, text.OneLine(u.Err)), cmp.Or(u.Fix, "check the Redis log; see `peer help redis`"))
+		d.addFinding("redis", "redis_"+strings.NewReplacer(" ", "_", "-", "_").Replace(string(u.Cause)),
+			fmt.Sprintf("locks do not work at %s: %v", u.Addr, text.OneLine(u.Err)), cmp.Or(u.Fix, "check the Redis log; see `peer help redis`"))
 		return
 	case errors.Is(err, lockclient.ErrNotReplicated):
-		d.addFinding("redis", "redis_replication", fmt.Sprintf("locks cannot be granted: redis.wait_replicas is %d, but fewer replicas respond", c.WaitReplicas), "start the missing replicas (`INFO replication` lists the connected ones), or lower redis.wait_replicas")
+		d.addFinding("redis", "redis_replication", fmt.Sprintf("locks cannot be granted: redis.wait_replicas is %d, but fewer replicas respond",
+			c.WaitReplicas), "start the missing replicas (`INFO replication` lists the connected ones), or lower redis.wait_replicas")
 		return
 	case err != nil:
 		d.addFinding("redis", "redis", "locks do not work: "+text.OneLine(err), "see `peer help redis`")
 		return
 	}
 	if s.RoundTrip > slowRedisRTT {
-		d.addFinding("redis", "redis_slow", fmt.Sprintf("Redis is slow: a round trip takes %s", text.ShortDuration(s.RoundTrip)), "check its load (`SLOWLOG GET`), and the network to it")
+		d.addFinding("redis", "redis_slow", fmt.Sprintf("Redis is slow: a round trip takes %s", text.ShortDuration(s.RoundTrip)),
+			"check its load (`SLOWLOG GET`), and the network to it")
 	}
 	policy := s.Facts["maxmemory_policy"]
 	if policy != "" && policy != "noeviction" && s.Facts["maxmemory"] != "0" {
-		d.addFinding("redis", "redis_eviction", "its maxmemory-policy is "+policy+": when memory is full, Redis deletes locks, so two processes may hold the same lock", "run `CONFIG SET maxmemory-policy noeviction` in Redis, and set the same policy in redis.conf")
+		d.addFinding("redis", "redis_eviction",
+			"its maxmemory-policy is "+policy+": when memory is full, Redis deletes locks, so two processes may hold the same lock",
+			"run `CONFIG SET maxmemory-policy noeviction` in Redis, and set the same policy in redis.conf")
 	}
 	if s.Keys != nil && policy == "noeviction" { // with eviction, full memory is normal
 		keys, fix := describeKeys(*s.Keys)
@@ -197,7 +202,9 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	}
 	for _, r := range s.Replicas {
 		if r.Lag > maxReplicaLag {
-			d.addFinding("redis", "redis_replica_lag", fmt.Sprintf("its replica %s is %s behind: a failover would lose recent locks, so two processes could hold the same lock", r.Addr, text.ShortDuration(r.Lag)),
+			d.addFinding("redis", "redis_replica_lag",
+				fmt.Sprintf("its replica %s is %s behind: a failover would lose recent locks, so two processes could hold the same lock",
+					r.Addr, text.ShortDuration(r.Lag)),
 				"check the load of that replica, and its connection to the primary")
 		}
 	}
@@ -206,7 +213,8 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 		d.addNote("redis", "eviction and replication are not checked: the Redis user is not allowed to run INFO (add +info to its ACL)")
 	}
 	if s.Facts["aof_enabled"] == "0" && c.QuietAfterStart == 0 {
-		d.addNote("redis", "the append-only file is off, so two processes may hold the same lock after Redis crashes: turn it on as `peer help redis` describes, or set redis.quiet_after_start")
+		d.addNote("redis",
+			"the append-only file is off, so two processes may hold the same lock after Redis crashes: turn it on as `peer help redis` describes, or set redis.quiet_after_start")
 	}
 	if n := s.Facts["connected_slaves"]; n != "" && n != "0" && c.WaitReplicas == 0 {
 		d.addNote("redis", "it has %s replicas: a failover may lose a lock that was granted a moment before; see `peer help redis`", n)

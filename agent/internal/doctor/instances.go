@@ -21,7 +21,8 @@ func (d *diagnosis) noteUnhealthy(services []api.ServiceGroup, member string) {
 			switch {
 			case !unhealthy || !selected:
 			case i.Self:
-				d.addNote("service "+service.Name, "the health of the instance %s is %s: %s", i.ID, i.Health, describe.HealthCause(i.Node, i.HealthCause, i.Local))
+				d.addNote("service "+service.Name, "the health of the instance %s is %s: %s",
+					i.ID, i.Health, describe.HealthCause(i.Node, i.HealthCause, i.Local))
 			case i.State == api.StateAlive && i.HealthCause != "":
 				elsewhere = append(elsewhere, i.Node+" ("+i.HealthCause+")")
 				purpose = "for details"

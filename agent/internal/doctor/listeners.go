@@ -61,7 +61,8 @@ func (l listenerChecker) check(ctx context.Context, d *diagnosis, instances []ap
 			return other != ip && l.connect(ctx, netip.AddrPortFrom(other, s.Port)) == nil
 		})
 		if openIndex < 0 {
-			d.addNote(about, "the instance %s is announced at %s, where nothing accepts TCP: unless it serves UDP only, start it or correct its port", s.ID, announced)
+			d.addNote(about, "the instance %s is announced at %s, where nothing accepts TCP: unless it serves UDP only, start it or correct its port",
+				s.ID, announced)
 			continue
 		}
 		fix := fmt.Sprintf("make the service listen on %s too", ip)
@@ -70,7 +71,8 @@ func (l listenerChecker) check(ctx context.Context, d *diagnosis, instances []ap
 		} else {
 			fix += fmt.Sprintf(", or announce %s: with `advertise` for the whole host, or with the service's `addr` (`--at`)", l.hostAddrs[openIndex])
 		}
-		d.addFinding(about, "service_address", fmt.Sprintf("the instance %s is announced at %s, which refuses connections; its port is open at %s", s.ID, announced, l.hostAddrs[openIndex]), fix)
+		d.addFinding(about, "service_address",
+			fmt.Sprintf("the instance %s is announced at %s, which refuses connections; its port is open at %s", s.ID, announced, l.hostAddrs[openIndex]), fix)
 	}
 }
 

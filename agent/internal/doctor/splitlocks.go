@@ -59,8 +59,9 @@ func splitWarning(subject string, remote memberReport, self, keyspace string) ap
 	b := remote.Locks.Backend
 	return api.Warning{
 		Code: CodeRedisDiffers,
-		Text: fmt.Sprintf("%s does not see the locks of %s, so both can hold the same lock: its locks are at %s, and those of %[2]s at %[4]s", subject, self, cmp.Or(b.Keyspace, b.Addr), keyspace),
-		Fix:  "set redis.url on all hosts to the same Redis server and database (not 127.0.0.1), and use the same redis.prefix",
+		Text: fmt.Sprintf("%s does not see the locks of %s, so both can hold the same lock: its locks are at %s, and those of %[2]s at %[4]s",
+			subject, self, cmp.Or(b.Keyspace, b.Addr), keyspace),
+		Fix: "set redis.url on all hosts to the same Redis server and database (not 127.0.0.1), and use the same redis.prefix",
 	}
 }
 

@@ -95,7 +95,10 @@ func (m *Monitor) update(v *cluster.View) {
 	before := m.elections
 	m.elections = map[string]*watchedElection{}
 	for name, candidates := range candidatesByElection(v) {
-		w := &watchedElection{set: shardSet(name, candidates), shardCount: agreedShardCount(candidates), candidates: Snapshot(v, name).Candidates, unhealthy: unhealthyShards(candidates)}
+		w := &watchedElection{
+			set: shardSet(name, candidates), shardCount: agreedShardCount(candidates),
+			candidates: Snapshot(v, name).Candidates, unhealthy: unhealthyShards(candidates),
+		}
 		if last := before[name]; last != nil {
 			w.detector = last.detector
 		}
@@ -150,7 +153,9 @@ func (w *watchedElection) describeStall(s stall.Stall, now time.Time) api.Stalle
 		out.Candidates = append(out.Candidates, w.stalledCandidate(h, s.Shards))
 	}
 	for _, c := range w.set.Conflicts {
-		out.Candidates = append(out.Candidates, api.StalledCandidate{Node: c.Node, Reason: fmt.Sprintf("the candidate is configured for %d shards", max(c.Shards, 1))})
+		out.Candidates = append(out.Candidates, api.StalledCandidate{
+			Node: c.Node, Reason: fmt.Sprintf("the candidate is configured for %d shards", max(c.Shards, 1)),
+		})
 	}
 	return out
 }

@@ -133,7 +133,8 @@ func (n Name) keepsFailing(now time.Time) string {
 		persists := len(s.failures) >= longStreak || now.Sub(first.Ended) >= stall.Threshold
 		movedOn := len(s.hosts()) == 1 && s.running != nil && !slices.Contains(badHosts, s.running.Node)
 		if persists && !movedOn {
-			return fmt.Sprintf("the election %s keeps failing on %s; the last run of %s %s", n.Name, text.ShortList(s.hosts()), last.Name, describeEnd(last, now))
+			return fmt.Sprintf("the election %s keeps failing on %s; the last run of %s %s",
+				n.Name, text.ShortList(s.hosts()), last.Name, describeEnd(last, now))
 		}
 	}
 	return ""
@@ -154,7 +155,8 @@ func judgeJob(runs []lockclient.Run, now time.Time) (api.RunProblem, string) {
 	case limit == 0 || age <= limit:
 		return "", ""
 	case running:
-		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it has been running on %s for %s, and %s", last.Name, last.Node, text.ShortDuration(age), basis)
+		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it has been running on %s for %s, and %s",
+			last.Name, last.Node, text.ShortDuration(age), basis)
 	default:
 		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it last started %s ago, and %s", last.Name, text.ShortDuration(age), basis)
 	}

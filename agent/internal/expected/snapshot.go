@@ -240,8 +240,9 @@ func (s Snapshot) Warnings(status api.StatusExpected) []api.Warning {
 	}
 	if s.Full {
 		out = append(out, api.Warning{
-			Code: WarningCode, Text: fmt.Sprintf("the history has reached its limit of %d names, so additional elections and jobs have no metrics and no warnings", maxSummaries),
-			Fix: "retire the names that are no longer used, with `peer history --forget NAME`",
+			Code: WarningCode,
+			Text: fmt.Sprintf("the history has reached its limit of %d names, so additional elections and jobs have no metrics and no warnings", maxSummaries),
+			Fix:  "retire the names that are no longer used, with `peer history --forget NAME`",
 		})
 	}
 	return out

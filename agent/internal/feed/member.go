@@ -43,7 +43,10 @@ func FromClusterEvent(e cluster.Event) api.Event {
 	case cluster.Stalled:
 		out.Text = fmt.Sprintf("%s was stalled for %s", m.Name, e.Took.Round(100*time.Millisecond))
 	case cluster.Called:
-		out.User = &api.UserEvent{ID: fmt.Sprintf("%s.%d", cmp.Or(e.Call.From, m.Instance), e.Call.Number), Name: e.Call.Name, Payload: e.Call.Payload, AgeMS: e.Call.Age.Milliseconds(), WaitMS: e.Call.WaitMS}
+		out.User = &api.UserEvent{
+			ID: fmt.Sprintf("%s.%d", cmp.Or(e.Call.From, m.Instance), e.Call.Number), Name: e.Call.Name,
+			Payload: e.Call.Payload, AgeMS: e.Call.Age.Milliseconds(), WaitMS: e.Call.WaitMS,
+		}
 		out.Text = strings.TrimSuffix(fmt.Sprintf("%s sent %s: %s", m.Name, e.Call.Name, e.Call.Payload), ": ")
 	default:
 		out.Changed, out.Text = describeChanges(e.Before, m)

@@ -274,7 +274,8 @@ func (a eventsAPI) recordAnswer(r *request) (any, error) {
 	}
 	validExitCode := req.ExitCode == nil || (*req.ExitCode >= 0 && *req.ExitCode <= 255)
 	if req.ID == "" || req.Handler == "" || !validExitCode {
-		return nil, badRequest(`send {"id":"ID","handler":"HANDLER","exit_code":0}`, "an answer needs an event id and a handler id, and its exit code must be from 0 to 255")
+		return nil, badRequest(`send {"id":"ID","handler":"HANDLER","exit_code":0}`,
+			"an answer needs an event id and a handler id, and its exit code must be from 0 to 255")
 	}
 	a.answers.Answer(req)
 	return emptyResponse, nil

@@ -83,7 +83,8 @@ func findMember(all []api.Member, name string) (api.Member, error) {
 	for i, m := range all {
 		names[i] = m.Name
 	}
-	return api.Member{}, api.KindNoMember.Problem(fmt.Sprintf("no member is called %q", name), suggest(name, names, "see /v1/members for the members known here"))
+	return api.Member{}, api.KindNoMember.Problem(fmt.Sprintf("no member is called %q", name),
+		suggest(name, names, "see /v1/members for the members known here"))
 }
 
 // joinProblem is the error response to a join in which no address answered. It includes the error
@@ -129,7 +130,8 @@ func checkAddrs(addrs []string) error {
 		return badRequest(fix, "addrs is empty")
 	}
 	if len(addrs) > maxJoinAddrs {
-		return badRequest("send only a few addresses; the agent discovers the other members through them", "addrs has %d entries, more than %d", len(addrs), maxJoinAddrs)
+		return badRequest("send only a few addresses; the agent discovers the other members through them",
+			"addrs has %d entries, more than %d", len(addrs), maxJoinAddrs)
 	}
 	for _, a := range addrs {
 		if a == "" || len(a) > 300 || strings.ContainsFunc(a, func(c rune) bool { return unicode.IsSpace(c) || unicode.IsControl(c) }) {

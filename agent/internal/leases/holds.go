@@ -60,7 +60,9 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 	sentReason := ""
 	err = context.Cause(ctx)
 	if err == nil {
-		err = emit(api.HoldEvent{Type: api.HoldAcquired, Fence: l.Fence(), Lease: id, TTLMS: q.ttl.Milliseconds(), ExpiresInMS: millisUntil(sentDeadline), Resumable: q.resumable})
+		err = emit(api.HoldEvent{
+			Type: api.HoldAcquired, Fence: l.Fence(), Lease: id, TTLMS: q.ttl.Milliseconds(), ExpiresInMS: millisUntil(sentDeadline), Resumable: q.resumable,
+		})
 	}
 	if err != nil {
 		_ = l.AtLeast(0) // the client never learned of the lock, so drop the minimum hold time
@@ -134,7 +136,9 @@ func renewalCheckDelay(until time.Time, ttl time.Duration) time.Duration {
 // waitWithEvents acquires the lock like getLock. While it waits, it emits the queue
 // position and the last Redis error: whenever they change, and every
 // waitingEventInterval.
-func (t *Table) waitWithEvents(ctx context.Context, u access.User, name string, q lockRequest, emit func(api.HoldEvent) error, opts []lockclient.Option) (*lockclient.Lock, error) {
+func (t *Table) waitWithEvents(
+	ctx context.Context, u access.User, name string, q lockRequest, emit func(api.HoldEvent) error, opts []lockclient.Option,
+) (*lockclient.Lock, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var mu sync.Mutex

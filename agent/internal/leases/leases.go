@@ -482,7 +482,8 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(t.stopped, func() { cancel(errStopping) })()
-	opts = append(opts, lockclient.WithTTL(q.ttl), lockclient.WithCommand(q.command), lockclient.WithPID(t.holderPID(ctx, q)), lockclient.Via(string(api.ViaAgent)))
+	opts = append(opts, lockclient.WithTTL(q.ttl), lockclient.WithCommand(q.command),
+		lockclient.WithPID(t.holderPID(ctx, q)), lockclient.Via(string(api.ViaAgent)))
 	if q.hostPID != q.pid {
 		opts = append(opts, lockclient.WithHostPID(q.hostPID))
 	}
@@ -501,7 +502,8 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	held, isHeld := errors.AsType[*lockclient.HeldError](err)
 	if isHeld && wait != q.wait {
 		t.limits.Record(access.LockWaiters)
-		return nil, api.KindTooManyLeases.Problem(fmt.Sprintf("lock %q is not free, and %d clients are already waiting for locks through this agent", name, t.waiters.InUse()),
+		return nil, api.KindTooManyLeases.Problem(fmt.Sprintf("lock %q is not free, and %d clients are already waiting for locks through this agent",
+			name, t.waiters.InUse()),
 			"use wait_ms 0, which does not wait, or raise http.lock_waiters in the agent's settings")
 	}
 	if isHeld && q.wait > 0 {

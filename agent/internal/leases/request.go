@@ -42,7 +42,8 @@ func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error
 		low := lockclient.MinTTL.Milliseconds()
 		high := lockclient.MaxTTL.Milliseconds()
 		if *r.TTLMS < low || *r.TTLMS > high {
-			return q, badLockRequest(fmt.Sprintf("set ttl_ms to a value from %d to %d, or omit it to use the default of %d", low, high, lockclient.DefaultTTL.Milliseconds()),
+			return q, badLockRequest(fmt.Sprintf("set ttl_ms to a value from %d to %d, or omit it to use the default of %d",
+				low, high, lockclient.DefaultTTL.Milliseconds()),
 				"ttl_ms %d is out of bounds", *r.TTLMS)
 		}
 		q.ttl = time.Duration(*r.TTLMS) * time.Millisecond

@@ -94,7 +94,8 @@ func (m *maintainer) expire() time.Duration {
 		default:
 			expiredConfigured[e.Key()] = true
 			if !m.expiredConfigured[e.Key()] {
-				r.logger.Warn("a service has been critical for longer than expire_after; it is not announced until its checks pass", "service", text.Clip(e.Key()))
+				r.logger.Warn("a service has been critical for longer than expire_after; it is not announced until its checks pass",
+					"service", text.Clip(e.Key()))
 				r.announcer.markChanged()
 			}
 		}

@@ -208,7 +208,8 @@ func (r *Registry) drain(q api.DrainRequest, f func(*hostState) error) (stored b
 	defer r.Sync()
 	err = r.applyAndStore(true, f)
 	if errors.Is(err, errNotStored) {
-		r.logger.Warn("failed to store a drain change; retrying, but the change will be lost if the agent restarts first", "draining", q.Draining, "err", text.OneLine(err))
+		r.logger.Warn("failed to store a drain change; retrying, but the change will be lost if the agent restarts first",
+			"draining", q.Draining, "err", text.OneLine(err))
 		return false, nil
 	}
 	return r.cfg.DataDir != "" || !q.Draining, toProblem(err, fixInput)

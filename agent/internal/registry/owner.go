@@ -94,7 +94,8 @@ func (h *hostState) authorizeNewInstance(c access.Caller, name string, owner *in
 		return denied
 	}
 	return api.KindNotAllowed.Problem(
-		fmt.Sprintf("the service %q belongs to %s, whose process has ended without deregistering it", text.Clip(name), access.Caller{HasUID: true, UID: *owner}),
+		fmt.Sprintf("the service %q belongs to %s, whose process has ended without deregistering it",
+			text.Clip(name), access.Caller{HasUID: true, UID: *owner}),
 		"as that user or as an operator, run "+text.ShortList(commands)+"; then try again")
 }
 
@@ -107,7 +108,9 @@ func isPrivileged(owner *int, self int) bool { return owner != nil && (*owner ==
 // higher of the two usages counts.
 func (h *hostState) userQuotaUsage() float64 {
 	self := os.Geteuid()
-	reserved := election.LargestAnnouncement(slices.DeleteFunc(slices.Clone(h.candidates), func(e *election.Entry) bool { return isPrivileged(e.OwnerUID, self) }))
+	reserved := election.LargestAnnouncement(slices.DeleteFunc(slices.Clone(h.candidates), func(e *election.Entry) bool {
+		return isPrivileged(e.OwnerUID, self)
+	}))
 	stored := 0
 	announced := jsonSize(reserved.Instances) + jsonSize(reserved.Candidates)
 	for _, e := range h.services {

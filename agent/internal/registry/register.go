@@ -66,7 +66,8 @@ func (h *hostState) register(caller access.Caller, s Service) error {
 		// user's instance id must not equal another user's service name: lookups of that name
 		// would find the wrong service.
 		if other := h.find(s.Name); other != nil && other.Name != s.Name && !reflect.DeepEqual(h.owner(other.Name, other.Owner), ownerOf(caller)) {
-			return api.KindServiceID.Problem(fmt.Sprintf("the name %q is already the id of the service %q on this host", text.Clip(s.Name), text.Clip(other.Name)),
+			return api.KindServiceID.Problem(fmt.Sprintf("the name %q is already the id of the service %q on this host",
+				text.Clip(s.Name), text.Clip(other.Name)),
 				"choose a different name, or change the id of the existing service")
 		}
 		if named := h.instancesOf(key); named != nil {

@@ -164,9 +164,13 @@ func (s Service) validateAddr(singleHost bool) error {
 	case zoned:
 		return fmt.Errorf("%q names an interface of this host, which balancers and other hosts cannot use: use an address without a %% zone", text.Clip(s.Addr))
 	case ip.IsUnspecified():
-		return fmt.Errorf("%s is a wildcard address, which clients cannot connect to: leave the address out to use this host's advertised address, or set a specific one", s.Addr)
+		return fmt.Errorf(
+			"%s is a wildcard address, which clients cannot connect to: leave the address out to use this host's advertised address, or set a specific one",
+			s.Addr)
 	case IsLoopback(strings.TrimSuffix(s.Addr, ".")) && !s.Local && !singleHost:
-		return fmt.Errorf("%s is a loopback address, which other hosts cannot reach: leave the address out to use this host's advertised address, or register the service with --local (local: true) if only this host uses it", s.Addr)
+		return fmt.Errorf(
+			"%s is a loopback address, which other hosts cannot reach: leave the address out to use this host's advertised address, or register the service with --local (local: true) if only this host uses it",
+			s.Addr)
 	}
 	return nil
 }

@@ -111,7 +111,8 @@ func (k storedCheck) needsV2() bool {
 
 func (k storedService) service() Service {
 	s := FromAPI(k.Name, api.Registration{
-		ID: k.ID, Port: k.Port, Addr: k.Addr, Tags: k.Tags, Weight: k.Weight, Meta: k.Meta, Draining: k.Draining, Local: k.Local, ExpireAfterMS: k.ExpireAfterMS,
+		ID: k.ID, Port: k.Port, Addr: k.Addr, Tags: k.Tags, Weight: k.Weight, Meta: k.Meta,
+		Draining: k.Draining, Local: k.Local, ExpireAfterMS: k.ExpireAfterMS,
 	})
 	s.Owner = k.Owner
 	s.DrainReason = k.DrainReason
@@ -221,7 +222,8 @@ func (f *stateFile) read() (st storedState, err error) {
 	case f.onAnotherMachine():
 		err = copiedError{original: text.Clip(st.Node)}
 	default:
-		err = fmt.Errorf("belongs to the member %s, but this agent is called %s (if it is the same host, set \"name: %[1]s\" and restart the agent)", text.Clip(st.Node), text.Clip(f.memberName))
+		err = fmt.Errorf("belongs to the member %s, but this agent is called %s (if it is the same host, set \"name: %[1]s\" and restart the agent)",
+			text.Clip(st.Node), text.Clip(f.memberName))
 	}
 	f.unusable = err != nil
 	if err != nil {

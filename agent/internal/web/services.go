@@ -68,7 +68,9 @@ func servicesTable(doc api.Services, problem *api.Problem, f filter) Services {
 		unmatchedWords := f.wordsNotIn(g.Name)
 		if row := serviceRow(g, unmatchedWords); len(unmatchedWords) == 0 || len(row.Instances) > 0 {
 			if omitted := len(row.Instances) - maxInstances; omitted > 0 {
-				row.Instances = append(row.Instances[:maxInstances], Instance{Key: styleOverflow, Kind: styleOverflow, Text: fmt.Sprintf("and %d more", omitted), Link: row.Link})
+				row.Instances = append(row.Instances[:maxInstances], Instance{
+					Key: styleOverflow, Kind: styleOverflow, Text: fmt.Sprintf("and %d more", omitted), Link: row.Link,
+				})
 			}
 			out.Rows = append(out.Rows, row)
 		}

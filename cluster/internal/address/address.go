@@ -45,9 +45,12 @@ func CheckAnnounced(announced, own netip.AddrPort) error {
 	case announced.Port() == 0:
 		return fmt.Errorf("%s has no port: start that peer with %s ADDR:PORT", announced, naming.Advertise())
 	case isLinkLocal6(ip) || ip.Zone() != "":
-		return fmt.Errorf("%s is a link-local address, which is valid only on one network link: start that peer with %s ADDR, an address that other hosts can reach", announced, naming.Advertise())
+		return fmt.Errorf(
+			"%s is a link-local address, which is valid only on one network link: start that peer with %s ADDR, an address that other hosts can reach",
+			announced, naming.Advertise())
 	case ip.IsLoopback() && !own.Addr().Unmap().IsLoopback():
-		return fmt.Errorf("%s is a loopback address, which other hosts cannot reach: start that peer with %s ADDR, an address that other hosts can reach", announced, naming.Advertise())
+		return fmt.Errorf("%s is a loopback address, which other hosts cannot reach: start that peer with %s ADDR, an address that other hosts can reach",
+			announced, naming.Advertise())
 	}
 	return nil
 }

@@ -65,7 +65,8 @@ func (c *Chooser) Choose(ctx context.Context, peers Peers) (Choice, error) {
 		}
 		c.lastChoice = c.chooseAutomatic(peers)
 	case c.Advertise == "" && isLinkLocal6(bind):
-		return c.lastChoice, fmt.Errorf("bind %s: other hosts cannot dial a link-local address: set %s to an address that they can reach, or change %s", bind, naming.Advertise(), naming.Bind())
+		return c.lastChoice, fmt.Errorf("bind %s: other hosts cannot dial a link-local address: set %s to an address that they can reach, or change %s",
+			bind, naming.Advertise(), naming.Bind())
 	case c.Advertise == "":
 		c.lastChoice = Choice{Addr: bind}
 	case c.resolveDue():
@@ -120,9 +121,13 @@ func (c *Chooser) chooseConfigured(ctx context.Context, bind netip.Addr) (Choice
 	case addr.IsLoopback() && !bind.IsLoopback():
 		warning = fmt.Sprintf("advertising %s: only peers on this host can reach it; set %s to an address that other hosts can reach", addr, naming.Advertise())
 	case bind.IsLoopback() && !addr.IsLoopback(), isLinkLocal6(bind):
-		warning = fmt.Sprintf("advertising %s but bound to %s: other hosts can connect only if the traffic is forwarded; otherwise set %s to the advertised address or to 0.0.0.0", addr, bind, naming.Bind())
+		warning = fmt.Sprintf(
+			"advertising %s but bound to %s: other hosts can connect only if the traffic is forwarded; otherwise set %s to the advertised address or to 0.0.0.0",
+			addr, bind, naming.Bind())
 	case !bind.IsUnspecified() && bind.Is4() != addr.Is4():
-		warning = fmt.Sprintf("advertising %s but bound to %s, which uses the other IP version: other hosts can connect only through address translation; otherwise set %s to [::] or to the advertised address", addr, bind, naming.Bind())
+		warning = fmt.Sprintf(
+			"advertising %s but bound to %s, which uses the other IP version: other hosts can connect only through address translation; otherwise set %s to [::] or to the advertised address",
+			addr, bind, naming.Bind())
 	}
 	return Choice{Addr: addr, Warning: warning}, nil
 }

@@ -55,7 +55,8 @@ func ParseBind(s string) (netip.AddrPort, error) {
 	default:
 		ip, err := netip.ParseAddr(host)
 		if err != nil {
-			return bad("%s is not an IP address: use one of this host's addresses, 0.0.0.0 for all, or for an interface '{{ GetInterfaceIP \"eth0\" }}:%d'", text.Quote(host), port)
+			return bad("%s is not an IP address: use one of this host's addresses, 0.0.0.0 for all, or for an interface '{{ GetInterfaceIP \"eth0\" }}:%d'",
+				text.Quote(host), port)
 		}
 		addr = ip.Unmap()
 	}
@@ -65,7 +66,9 @@ func ParseBind(s string) (netip.AddrPort, error) {
 	case text.Unprintable(addr.Zone()) >= 0:
 		return bad("its zone has unprintable characters: put an interface name after the %%")
 	case isLinkLocal6(addr) && addr.Zone() == "":
-		return bad("%s is a link-local address, so it needs an interface: add its zone, as in [%s%%eth0]:%d, and set %s to an address that other hosts can reach", addr, addr, port, naming.Advertise())
+		return bad(
+			"%s is a link-local address, so it needs an interface: add its zone, as in [%s%%eth0]:%d, and set %s to an address that other hosts can reach",
+			addr, addr, port, naming.Advertise())
 	case !isLinkLocal6(addr) && addr.Zone() != "":
 		return bad("only a link-local address has a zone: use [%s]:%d", addr.WithZone(""), port)
 	}

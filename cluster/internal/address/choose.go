@@ -105,7 +105,8 @@ func (c *Chooser) chooseAutomatic(p Peers) Choice {
 	for _, to := range [][]netip.Addr{remote(p.Answered), remote(p.Seeds), selfSeeds, remote(p.Alive), remote(p.Members)} {
 		if all := slices.DeleteFunc(c.candidates(to), func(k candidate) bool { return k.routeCount == 0 }); len(all) > 0 {
 			return Choice{Addr: slices.MinFunc(all, func(a, b candidate) int {
-				return cmp.Or(compareLastResortAndFamily(a, b), b.routeCount-a.routeCount, trueFirst(a.Addr == c.lastChoice.Addr, b.Addr == c.lastChoice.Addr), int(a.rank-b.rank))
+				return cmp.Or(compareLastResortAndFamily(a, b), b.routeCount-a.routeCount,
+					trueFirst(a.Addr == c.lastChoice.Addr, b.Addr == c.lastChoice.Addr), int(a.rank-b.rank))
 			}).Addr}
 		}
 	}
@@ -153,7 +154,10 @@ func (c *Chooser) guess() Choice {
 			names = append(names, k.String())
 		}
 	}
-	return Choice{Addr: best.Addr, Warning: fmt.Sprintf("advertising %s, a guess until there is a route to a seed or a member; candidates: %s", best.Addr, strings.Join(names, ", "))}
+	return Choice{
+		Addr:    best.Addr,
+		Warning: fmt.Sprintf("advertising %s, a guess until there is a route to a seed or a member; candidates: %s", best.Addr, strings.Join(names, ", ")),
+	}
 }
 
 // compareLastResortAndFamily sorts link-local, host-only and loopback addresses last, and otherwise
@@ -192,7 +196,10 @@ func rankOf(i Interface) rank {
 // isHostOnly reports whether an interface usually leads only to containers or virtual
 // machines of this host. Its address is often the same on every host.
 func isHostOnly(iface string) bool {
-	for _, p := range []string{"docker", "br-", "veth", "virbr", "vmnet", "vboxnet", "lxcbr", "lxdbr", "incusbr", "podman", "cni", "cali", "cilium", "flannel", "kube", "nodelocaldns", "weave", "dummy", "waydroid"} {
+	for _, p := range []string{
+		"docker", "br-", "veth", "virbr", "vmnet", "vboxnet", "lxcbr", "lxdbr", "incusbr", "podman",
+		"cni", "cali", "cilium", "flannel", "kube", "nodelocaldns", "weave", "dummy", "waydroid",
+	} {
 		if strings.HasPrefix(iface, p) {
 			return true
 		}

@@ -108,10 +108,12 @@ func (s Seed) withAddr(ip netip.Addr) (Seed, error) {
 		return Seed{}, seedError(s.text, fmt.Sprintf("%s is not a host address: use the address of a peer", ip))
 	}
 	if text.Unprintable(ip.Zone()) >= 0 {
-		return Seed{}, seedError(s.text, "its zone cannot be printed, and a seed must not have a zone: set "+naming.Seeds()+" to an address that all hosts can reach")
+		return Seed{}, seedError(s.text,
+			"its zone cannot be printed, and a seed must not have a zone: set "+naming.Seeds()+" to an address that all hosts can reach")
 	}
 	if isLinkLocal6(ip) || ip.Zone() != "" {
-		return Seed{}, seedError(s.text, fmt.Sprintf("%s is valid only on one link of one host: set %s to a name or an address that all hosts can reach", ip, naming.Seeds()))
+		return Seed{}, seedError(s.text,
+			fmt.Sprintf("%s is valid only on one link of one host: set %s to a name or an address that all hosts can reach", ip, naming.Seeds()))
 	}
 	s.addr = ip
 	return s, nil

@@ -58,7 +58,8 @@ func expandTemplate(s string) (netip.Addr, error) {
 		return netip.Addr{}, UnresolvedError{errors.New("the template gives no address on this host: check the interface that it names, or use an IP address")}
 	case 1:
 	default:
-		return netip.Addr{}, fmt.Errorf("the template gives %d addresses (%s): narrow it to one, such as with | limit 1", len(fields), strings.Join(fields, ", "))
+		return netip.Addr{}, fmt.Errorf("the template gives %d addresses (%s): narrow it to one, such as with | limit 1",
+			len(fields), strings.Join(fields, ", "))
 	}
 	ip, err := netip.ParseAddr(fields[0])
 	if err != nil {

@@ -116,7 +116,8 @@ func (dt *detector) updateDoubt(mostSilent bool) {
 	if dt.confidence.recordMostPartnersSilent(mostSilent) {
 		dt.setDoubt(dt.now)
 	}
-	if dt.confidence.mostPartnersSilentTicks == 0 && dt.confidence.doubtSince > 0 && !dt.confidence.cutOff && !slices.ContainsFunc(dt.watches.partners, dt.lacksSignOfLife) {
+	if dt.confidence.mostPartnersSilentTicks == 0 && dt.confidence.doubtSince > 0 && !dt.confidence.cutOff &&
+		!slices.ContainsFunc(dt.watches.partners, dt.lacksSignOfLife) {
 		dt.setDoubt(0)
 		if r := dt.watches.nearestHeard(1); r != nil { // catch up on gossip that was missed
 			dt.antiEntropy.requestSync(r)

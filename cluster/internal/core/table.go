@@ -46,7 +46,10 @@ type table struct {
 }
 
 func newTable() table {
-	return table{rows: map[ID]*memberRow{}, byName: map[string]*memberRow{}, byAddr: map[netip.AddrPort]*memberRow{}, successors: map[ID][]*memberRow{}, nextExpiry: never}
+	return table{
+		rows: map[ID]*memberRow{}, byName: map[string]*memberRow{},
+		byAddr: map[netip.AddrPort]*memberRow{}, successors: map[ID][]*memberRow{}, nextExpiry: never,
+	}
 }
 
 // remote returns the row of id, or nil if id is unknown or is the local member.

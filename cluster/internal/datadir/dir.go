@@ -118,7 +118,8 @@ func FixHint(err error) string {
 	case errors.Is(err, ErrWriteHung):
 		return "check the disk or mount of the data dir"
 	}
-	return cmp.Or(sandbox.WriteHint(err), "make it a directory that this process may write to, or choose another with "+naming.Choose("Config.DataDir", "--data-dir"))
+	return cmp.Or(sandbox.WriteHint(err),
+		"make it a directory that this process may write to, or choose another with "+naming.Choose("Config.DataDir", "--data-dir"))
 }
 
 // untilRestartNote is appended to the advice about a damaged file, which is checked only at the

@@ -34,7 +34,9 @@ const seedSlotTimeout = 100 * time.Millisecond
 var ErrForeignCluster = errors.New("a member of another cluster has this address now")
 
 // ErrSelf is returned for an exchange that reached this peer itself.
-var ErrSelf error = &text.Explained{What: "it leads back to this peer itself", Why: "start another peer that joins this one, or give the address of another one"}
+var ErrSelf error = &text.Explained{
+	What: "it leads back to this peer itself", Why: "start another peer that joins this one, or give the address of another one",
+}
 
 // To exchange tables is to do a full sync of the member lists, memberlist's push/pull. A lost member
 // is one that has failed or is known from an earlier run, and whose address is still dialled.
@@ -154,7 +156,8 @@ func (j *Joiner) logForeignPeer(contact core.PushPull) {
 	j.mu.Unlock()
 	if first {
 		j.local.Logger().Info("an unknown peer has the address of a lost member; not joining it unless the address is a seed",
-			"member", contact.LostName, "addr", contact.Addr.String(), "fix", "if it belongs to this cluster, run "+hint.Line("peer join %s", contact.Addr.String()))
+			"member", contact.LostName, "addr", contact.Addr.String(),
+			"fix", "if it belongs to this cluster, run "+hint.Line("peer join %s", contact.Addr.String()))
 	}
 }
 

@@ -42,7 +42,8 @@ func (r Report) firstRefusal() *Outcome {
 
 var (
 	// ErrNotEncrypted means that gossip is not encrypted; keys are sent only over encrypted gossip.
-	ErrNotEncrypted = errors.New("gossip is not encrypted, so no key can be sent over it: give every host the key file, and install it there with: peer keyring install")
+	ErrNotEncrypted = errors.New(
+		"gossip is not encrypted, so no key can be sent over it: give every host the key file, and install it there with: peer keyring install")
 	// ErrUnknownKey means that no installed key has the given fingerprint.
 	ErrUnknownKey = errors.New("no installed key has this fingerprint")
 	// ErrPrimaryKey is returned for an attempt to remove the key that encrypts.

@@ -31,7 +31,8 @@ const (
 func ReadFile(path string) ([][]byte, error) {
 	data, err := secret.ReadRegular(path)
 	if errors.Is(err, fs.ErrNotExist) && sandbox.Hint(path, err) == "" {
-		return nil, fmt.Errorf("read key file: %w: copy another member's key file to it; if this is a new cluster, create a key with: %s", err, hint.Line("peer keygen -o %v", path))
+		return nil, fmt.Errorf("read key file: %w: copy another member's key file to it; if this is a new cluster, create a key with: %s",
+			err, hint.Line("peer keygen -o %v", path))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read key file: %w", err)

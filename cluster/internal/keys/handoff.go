@@ -77,7 +77,8 @@ func (ho *handoffs) handOff(m Member, fingerprint string) {
 		ho.ring.cfg.Logger.Debug("failed to send the new gossip key", "member", m.Name, "addr", m.Addr.String(), "err", err)
 		return
 	}
-	ho.ring.cfg.Logger.Info("sent the new gossip key to a member that was still using the old one", "member", m.Name, "addr", m.Addr.String(), "key", set.keys[0].fingerprint)
+	ho.ring.cfg.Logger.Info("sent the new gossip key to a member that was still using the old one",
+		"member", m.Name, "addr", m.Addr.String(), "key", set.keys[0].fingerprint)
 }
 
 // tryReserve reports whether a handoff to s is allowed now, and if so blocks further ones for

@@ -231,7 +231,10 @@ func explainNoAnswer(err error) error {
 	case errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &ne) && ne.Timeout():
 		return &text.Explained{What: "connected, but nothing came back", Why: "the process there is stopped or stuck, or that is not a gossip port"}
 	case errors.Is(err, io.EOF), neterr.Reset(err):
-		return &text.Explained{What: "connected, but the connection was closed without a response", Why: "the member there is stopping or overloaded, or that is not a gossip port"}
+		return &text.Explained{
+			What: "connected, but the connection was closed without a response",
+			Why:  "the member there is stopping or overloaded, or that is not a gossip port",
+		}
 	}
 	return fmt.Errorf("connected, and nothing came back: %w", err)
 }

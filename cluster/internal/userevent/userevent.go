@@ -31,7 +31,8 @@ const (
 func ValidatePayload(payload string) error {
 	var errs []error
 	if len(payload) > MaxPayload {
-		errs = append(errs, fmt.Errorf("the payload has %d bytes, but the limit is %d: store the data elsewhere and send its location", len(payload), MaxPayload))
+		errs = append(errs,
+			fmt.Errorf("the payload has %d bytes, but the limit is %d: store the data elsewhere and send its location", len(payload), MaxPayload))
 	}
 	if !utf8.ValidString(payload) {
 		errs = append(errs, errors.New("the payload is not UTF-8 text: encode it, for instance as base64"))

@@ -71,7 +71,8 @@ func (m *StateMachine) CheckShardCount() error {
 		bypassesRoster := c.State == nil || !m.cfg.CanPublish
 		otherStartedFirst := c.Shards > 0 && m.cfg.Shards > 0 && c.ID < m.plan.Candidates[0].ID
 		if newcomer || (ownsShards && bypassesRoster && otherStartedFirst) {
-			return fmt.Errorf("%w: %s here, %s on %s: stop all candidates before you change it", ErrShardCount, FormatShardCount(m.cfg.Shards), FormatShardCount(c.Shards), c.Node)
+			return fmt.Errorf("%w: %s here, %s on %s: stop all candidates before you change it",
+				ErrShardCount, FormatShardCount(m.cfg.Shards), FormatShardCount(c.Shards), c.Node)
 		}
 	}
 	return nil

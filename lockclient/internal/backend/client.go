@@ -22,9 +22,11 @@ func clientOptions(cfg Config) (*redis.UniversalOptions, error) {
 	case err != nil:
 		return nil, fmt.Errorf("parse redis url: %w", err)
 	case cfg.ServerName != "" && opt.TLSConfig == nil:
-		return nil, errors.New(naming.Choose("Config.ServerName", "a TLS server name") + " is given, but the url does not enable TLS: write rediss:// instead of redis://")
+		return nil, errors.New(
+			naming.Choose("Config.ServerName", "a TLS server name") + " is given, but the url does not enable TLS: write rediss:// instead of redis://")
 	case cfg.Files.Paths.SentinelPassword != "" && opt.MasterName == "":
-		return nil, errors.New(naming.Choose("Config.SentinelPasswordFile", "a password file for Sentinels") + " is given, but the url lists no Sentinels: write redis+sentinel:// in it")
+		return nil, errors.New(naming.Choose("Config.SentinelPasswordFile", "a password file for Sentinels") +
+			" is given, but the url lists no Sentinels: write redis+sentinel:// in it")
 	case cfg.TLS != nil && opt.TLSConfig != nil:
 		cfg.Files.Paths.CA = ""
 		cfg.Files.Paths.Cert = ""
@@ -113,7 +115,9 @@ func (b *Backend) newSentinelClient(opt *redis.UniversalOptions) *redis.Client {
 	sentinelOpt := *opt.Simple()
 	sentinelOpt.Username = ""
 	sentinelOpt.Password = ""
-	sentinelOpt.CredentialsProvider = credentials(b.cfg.Files, opt.SentinelUsername, opt.SentinelPassword, func(c Contents) *string { return c.SentinelPassword })
+	sentinelOpt.CredentialsProvider = credentials(b.cfg.Files, opt.SentinelUsername, opt.SentinelPassword, func(c Contents) *string {
+		return c.SentinelPassword
+	})
 	sentinelOpt.DB = 0
 	sentinelOpt.PoolSize = 1
 	sentinelOpt.ReadTimeout = dialTimeout

@@ -56,7 +56,8 @@ func (f *Files) load(hasTLS bool) error {
 	case f.loaded:
 		return nil
 	case !hasTLS && p.CA+p.Cert+p.Key != "":
-		return errors.New(naming.Choose("Config.CAFile, CertFile or KeyFile", "files for redis tls") + " are given, but the url does not enable TLS: write rediss:// in it")
+		return errors.New(
+			naming.Choose("Config.CAFile, CertFile or KeyFile", "files for redis tls") + " are given, but the url does not enable TLS: write rediss:// in it")
 	case (p.Cert == "") != (p.Key == ""):
 		return errors.New("redis tls: " + naming.Choose("Config.CertFile and KeyFile", "a certificate and its key") + " must be set together")
 	}

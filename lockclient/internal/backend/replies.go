@@ -86,16 +86,28 @@ var replyRules = []replyRule{
 	{"ERR AUTH", Final, CausePassword, "a password was sent, but none is required", unneededPasswordFix},
 	{"ERR Client sent AUTH", Final, CausePassword, "a password was sent, but none is required", unneededPasswordFix},
 	{"ERR invalid password", Final, CausePassword, "it does not accept this password", "check %s"},
-	{"DENIED", Final, CausePassword, "it has no password, so it is in protected mode and accepts only local connections", "set a password there (requirepass), or protected-mode no in a network that you trust"},
+	{
+		"DENIED", Final, CausePassword, "it has no password, so it is in protected mode and accepts only local connections",
+		"set a password there (requirepass), or protected-mode no in a network that you trust",
+	},
 	{"NOPERM", Final, CausePermission, "the Redis user may not run this command", rightsFix}, // describeMissingRight refines the text
 	{"ERR ACL failure in script", Final, CausePermission, "the Redis user may not run this command", rightsFix},
 	{"ERR The user executing the script can't", Final, CausePermission, "the Redis user may not run this command", rightsFix},
 	{"The user executing the script can't", Final, CausePermission, "the Redis user may not run this command", rightsFix},
 	{"WRONGTYPE", Final, CauseWrongType, "the lock's key holds another program's value", "change the prefix, or delete the key"},
-	{"ERR DB index is out of range", Final, CauseDatabase, "it has no database with this number", "change the number at the end of the redis url: `CONFIG GET databases` says how many there are"},
+	{
+		"ERR DB index is out of range", Final, CauseDatabase, "it has no database with this number",
+		"change the number at the end of the redis url: `CONFIG GET databases` says how many there are",
+	},
 	{"ERR invalid DB index", Final, CauseDatabase, "it has no database with this number", "change the number at the end of the redis url"},
-	{"ERR SELECT is not allowed in cluster mode", Final, CauseDatabase, "it is a Cluster, which has no databases", "write redis+cluster:// in the redis url, and no number at its end"},
-	{"ERR This instance has cluster support disabled", Final, CauseCommand, "it is not a Cluster", "write redis:// instead of redis+cluster:// in the redis url"},
+	{
+		"ERR SELECT is not allowed in cluster mode", Final, CauseDatabase, "it is a Cluster, which has no databases",
+		"write redis+cluster:// in the redis url, and no number at its end",
+	},
+	{
+		"ERR This instance has cluster support disabled", Final, CauseCommand,
+		"it is not a Cluster", "write redis:// instead of redis+cluster:// in the redis url",
+	},
 	{"CROSSSLOT", Final, CauseCommand, "it does not keep the keys of a lock in one slot", "configure it to hash only the part of a key between { and }"},
 	{"ERR unknown command", Final, CauseCommand, "it does not know the command %s", proxyFix},
 	{"ERR unsupported command", Final, CauseCommand, "it does not know the command %s", proxyFix},

@@ -366,7 +366,8 @@ func sentinelError(addr string, err error) error {
 	case e.Cause == CausePassword && e.Fix == unneededPasswordFix:
 		e.Fix = "the Sentinel has no password set: remove sentinel_password from the settings"
 	case e.Cause == CausePassword:
-		e.Fix = "Sentinels have their own password: check " + naming.Choose("Config.SentinelPasswordFile", "redis.sentinel_password_file") + ", and sentinel_username in the url"
+		e.Fix = "Sentinels have their own password: check " + naming.Choose("Config.SentinelPasswordFile", "redis.sentinel_password_file") +
+			", and sentinel_username in the url"
 	case e.Cause == CauseCommand:
 		e.Fix = "list Sentinels in the redis url, or write redis:// in it"
 	case e.Cause == CauseRefused:

@@ -14,7 +14,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-var errMalformed = errors.New("it is malformed: use redis://:PASSWORD@HOST:PORT, and in a password write # ? / % & ; and a space as %23 %3F %2F %25 %26 %3B and %20, or use a password file")
+var errMalformed = errors.New(
+	"it is malformed: use redis://:PASSWORD@HOST:PORT, and in a password write # ? / % & ; and a space as %23 %3F %2F %25 %26 %3B and %20, or use a password file")
 
 // parseURL parses lockclient's Config.URL. Its errors contain no part of the URL that may be a
 // password.

@@ -87,7 +87,8 @@ func clusterOf(rdb redis.UniversalClient) clusterClient {
 func checkUserClient(rdb redis.UniversalClient) error {
 	inner, isNil := unwrap(rdb)
 	if _, ring := inner.(*redis.Ring); ring {
-		return errors.New("a redis.Ring moves keys when a server fails, so two clients could hold the same lock: use a Client, a failover client or a ClusterClient")
+		return errors.New(
+			"a redis.Ring moves keys when a server fails, so two clients could hold the same lock: use a Client, a failover client or a ClusterClient")
 	}
 	if isNil && !hasPipeline(rdb) {
 		return fmt.Errorf("the %T in Config.Redis is nil or wraps nil: create the go-redis client first", rdb)

@@ -17,7 +17,10 @@ import (
 
 // checkRequestFlags configure the request and the TLS verification of an HTTP or gRPC health check.
 var checkRequestFlags = []cmdline.Flag{
-	{Name: "header", Kind: cmdline.List, Usage: "make checks send the header `'NAME: VALUE'`; @FILE reads headers from FILE, one per line, which keeps secrets out of the process list"},
+	{
+		Name: "header", Kind: cmdline.List,
+		Usage: "make checks send the header `'NAME: VALUE'`; @FILE reads headers from FILE, one per line, which keeps secrets out of the process list",
+	},
 	{Name: "method", Usage: "use `METHOD` for HTTP checks (default GET)"},
 	{Name: "disable-redirects", Kind: cmdline.Switch, Usage: "do not follow redirects in HTTP checks (default: follow them on the same host and port)"},
 	{Name: "grpc-use-tls", Kind: cmdline.Switch, Usage: "use TLS for gRPC checks"},
@@ -83,7 +86,8 @@ func checksFromFlags(inv *invocation) ([]api.ServiceCheck, error) {
 	}
 	for _, f := range checkRequestFlags {
 		if inv.IsSet(f.Name) && !slices.Contains(usedFlags, f.Name) {
-			return nil, exit.Usagef("--%s does not apply to any --check: add an http(s):// or grpc:// check that can use it; TLS needs https:// or --grpc-use-tls", f.Name)
+			return nil, exit.Usagef(
+				"--%s does not apply to any --check: add an http(s):// or grpc:// check that can use it; TLS needs https:// or --grpc-use-tls", f.Name)
 		}
 	}
 	switch ttl := ms("ttl"); {

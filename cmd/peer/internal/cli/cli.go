@@ -26,7 +26,8 @@ import (
 func App() *cmdline.App {
 	return &cmdline.App{Overview: overview, Hint: commandHint, Version: versionCommand(), Commands: cmdline.LinkParents(
 		agentCommand(), reloadCommand(), logLevelCommand(), logsCommand(), devCommand(),
-		statusCommand(), doctorCommand(), debugCommand(), topCommand(), membersCommand(), nextCommand(), servicesCommand(), watchCommand(), eventsCommand(), eventCommand(), rttCommand(), healthCommand(),
+		statusCommand(), doctorCommand(), debugCommand(), topCommand(), membersCommand(), nextCommand(),
+		servicesCommand(), watchCommand(), eventsCommand(), eventCommand(), rttCommand(), healthCommand(),
 		tagsCommand(), drainCommand(), undrainCommand(), joinCommand(), leaveCommand(), forgetCommand(),
 		lockCommand(), electCommand(), handoverCommand(), shardsCommand(), locksCommand(), historyCommand(), unlockCommand(),
 		configCommand(), keygenCommand(), keyringCommand(), completionCommand(), manCommand(), versionCommand(), helpCommand(),

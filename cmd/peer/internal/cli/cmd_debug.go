@@ -58,7 +58,10 @@ otherwise some files are missing.`,
 		Group:     groupCluster,
 		Page:      "troubleshooting",
 		Flags: append(clientFlags(
-			cmdline.Flag{Name: "output", Kind: cmdline.Path, Alias: "o", Usage: "write to `FILE`, which must not exist; - is standard output (default: peer-debug-HOST-TIME.tar.gz here)"},
+			cmdline.Flag{
+				Name: "output", Kind: cmdline.Path, Alias: "o",
+				Usage: "write to `FILE`, which must not exist; - is standard output (default: peer-debug-HOST-TIME.tar.gz here)",
+			},
 		), settingFlags("config")...),
 		Run: action(runDebug),
 	}

@@ -25,12 +25,15 @@ import (
 // collected without a running agent.
 func hostFiles(inv *invocation, effective agent.Effective, loadErr error) []bundleFile {
 	return []bundleFile{
-		{"doctor.json", "what `peer doctor` finds, with the status of every member that answers, and details of Redis", func(ctx context.Context) ([]byte, error) {
-			call := *inv.Call
-			call.Context = ctx
-			b, _, err := diagnose(&invocation{&call, inv.locator}, "")
-			return b, err
-		}},
+		{
+			"doctor.json", "what `peer doctor` finds, with the status of every member that answers, and details of Redis",
+			func(ctx context.Context) ([]byte, error) {
+				call := *inv.Call
+				call.Context = ctx
+				b, _, err := diagnose(&invocation{&call, inv.locator}, "")
+				return b, err
+			},
+		},
 		{"settings.txt", "the settings that an agent would start with now, where each comes from, and every error", func(context.Context) ([]byte, error) {
 			var b bytes.Buffer
 			for _, v := range effective.Values {
@@ -52,7 +55,8 @@ func hostFiles(inv *invocation, effective agent.Effective, loadErr error) []bund
 			return b, err
 		}},
 		{"host.txt", "the kernel's counters of load, memory and network", func(context.Context) ([]byte, error) {
-			return kernelFiles("loadavg", "uptime", "pressure/cpu", "pressure/io", "pressure/memory", "meminfo", "net/sockstat", "net/snmp", "net/netstat", "net/dev")
+			return kernelFiles("loadavg", "uptime", "pressure/cpu", "pressure/io",
+				"pressure/memory", "meminfo", "net/sockstat", "net/snmp", "net/netstat", "net/dev")
 		}},
 	}
 }

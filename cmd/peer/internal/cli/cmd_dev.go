@@ -108,7 +108,8 @@ func runDev(inv *invocation) error {
 	defer cleanUp()
 	dev, err := devcluster.Start(nodes, addr, socket, readBuildInfo().Version, inv.Logger(level, false))
 	if neterr.AddrInUse(err) {
-		return fmt.Errorf("dev: %s is in use, probably by another `peer dev` or `peer agent`; stop that one, or choose another port: %s", addr, hint.Line("peer dev --http %v", nextPort(addr)))
+		return fmt.Errorf("dev: %s is in use, probably by another `peer dev` or `peer agent`; stop that one, or choose another port: %s",
+			addr, hint.Line("peer dev --http %v", nextPort(addr)))
 	}
 	if err != nil {
 		return fmt.Errorf("dev: %w", err)
@@ -149,7 +150,8 @@ func checkLoopback(addr string) error {
 	if strings.EqualFold(host, "localhost") || (err == nil && ip.IsLoopback()) {
 		return nil
 	}
-	return fmt.Errorf("dev: --http %s is beyond loopback, and a development cluster has no access control: use 127.0.0.1, or run `peer agent` for a real cluster", addr)
+	return fmt.Errorf(
+		"dev: --http %s is beyond loopback, and a development cluster has no access control: use 127.0.0.1, or run `peer agent` for a real cluster", addr)
 }
 
 // nextPort returns addr with its port increased by one, or with port 0 if that is not possible.
@@ -193,7 +195,8 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	}
 	fmt.Fprintln(w)
 	if n := len(dev.Agents); n > 1 {
-		fmt.Fprintf(w, "Stop dev-%d, and see its shards move:\n\n  %s %s\n  %s shards%s\n\n", n, program, hint.Line("leave --addr %v", dev.Agents[n-1].HTTPAddr()), program, addrFlag)
+		fmt.Fprintf(w, "Stop dev-%d, and see its shards move:\n\n  %s %s\n  %s shards%s\n\n",
+			n, program, hint.Line("leave --addr %v", dev.Agents[n-1].HTTPAddr()), program, addrFlag)
 	}
 	fmt.Fprintf(w, "Press Ctrl-C to stop the cluster.\n")
 }

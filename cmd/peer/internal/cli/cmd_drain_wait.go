@@ -72,7 +72,8 @@ func (w *drainWaiter) wait() error {
 			pause = min(pause, time.Until(end))
 		}
 		if pause <= 0 {
-			return exit.WithCode(exit.Timeout, fmt.Errorf("drain: after %v, %s\nthe drain stays in effect; an owner stops only when a better candidate is waiting: see `peer shards`", limit, state))
+			return exit.WithCode(exit.Timeout, fmt.Errorf(
+				"drain: after %v, %s\nthe drain stays in effect; an owner stops only when a better candidate is waiting: see `peer shards`", limit, state))
 		}
 		// Without a terminal, progress is printed only if the wait has no limit.
 		progress := output.IsTerminal(w.inv.Stderr) || !w.inv.IsSet("wait")
@@ -107,7 +108,8 @@ func (w *drainWaiter) noteRemainingLocks() {
 		}
 	}
 	if len(held) > 0 {
-		w.inv.Note("%s still holds %s: a drain never stops a job, and stops a leader only if it was started with --yield-on-drain or --service", w.drain.Node, output.JoinTruncated(held))
+		w.inv.Note("%s still holds %s: a drain never stops a job, and stops a leader only if it was started with --yield-on-drain or --service",
+			w.drain.Node, output.JoinTruncated(held))
 	}
 }
 

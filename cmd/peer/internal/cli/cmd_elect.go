@@ -62,21 +62,43 @@ environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "restart", Kind: cmdline.Switch, Usage: "campaign again when COMMAND fails or the lock is lost"},
 			cmdline.Flag{Name: "slots", Kind: cmdline.Int, Usage: "run COMMAND on up to `N` hosts at a time"},
-			cmdline.Flag{Name: "shards", Kind: cmdline.Int, Usage: fmt.Sprintf("run COMMAND once for each of `K` shards (at most %d); K must be the same on all hosts", maxShards)},
+			cmdline.Flag{
+				Name: "shards", Kind: cmdline.Int,
+				Usage: fmt.Sprintf("run COMMAND once for each of `K` shards (at most %d); K must be the same on all hosts", maxShards),
+			},
 			cmdline.Flag{Name: "yield-on-drain", Kind: cmdline.Switch, Usage: "lead on a drained host only if no undrained host is waiting"},
 			cmdline.Flag{Name: "priority", Kind: cmdline.Int, Usage: "preempt a leader whose priority is lower than `N` (default 0)"},
 			cmdline.Flag{Name: "service", Usage: "announce the leader, or each shard, as an instance of the service `NAME`"},
 			cmdline.Flag{Name: "port", Kind: cmdline.Int, Usage: "the instance listens on `PORT`; shard i listens on PORT + i"},
 			cmdline.Flag{Name: "at", Usage: "the instance listens at `HOST` (default: the agent's own address)"},
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "add the tag `TAG` to the instance"},
-			cmdline.Flag{Name: "check", Usage: "check COMMAND's health at `URL`: http(s)://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]; shard i uses PORT + i"},
-			cmdline.Flag{Name: "check-interval", Kind: cmdline.Duration, Usage: "probe every `DURATION` (default 10s, or a third of --failover-after if that is less)"},
-			cmdline.Flag{Name: "failover-after", Kind: cmdline.Duration, Usage: "stop COMMAND and fail over when the check has not passed for `DURATION` (default: never)"},
-			cmdline.Flag{Name: "prefix-output", Kind: cmdline.Switch, Usage: "write COMMAND's output in whole lines, prefixed with \"NAME: \" or, for shard i, \"NAME/i: \"; lines are split at 64 KiB"},
+			cmdline.Flag{
+				Name: "check", Usage: "check COMMAND's health at `URL`: http(s)://…, tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]; shard i uses PORT + i",
+			},
+			cmdline.Flag{
+				Name: "check-interval", Kind: cmdline.Duration, Usage: "probe every `DURATION` (default 10s, or a third of --failover-after if that is less)",
+			},
+			cmdline.Flag{
+				Name: "failover-after", Kind: cmdline.Duration,
+				Usage: "stop COMMAND and fail over when the check has not passed for `DURATION` (default: never)",
+			},
+			cmdline.Flag{
+				Name: "prefix-output", Kind: cmdline.Switch,
+				Usage: "write COMMAND's output in whole lines, prefixed with \"NAME: \" or, for shard i, \"NAME/i: \"; lines are split at 64 KiB",
+			},
 			cmdline.Flag{Name: "ready-at-start", Kind: cmdline.Switch, Usage: "in a systemd unit with Type=notify, do not wait for COMMAND to send READY=1"},
-			cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "a standby takes over from a dead host after `DURATION` (default 15s)", Default: lockclient.DefaultTTL},
-			cmdline.Flag{Name: "stop-timeout", Kind: cmdline.Duration, Usage: "how long COMMAND has to exit before it is killed in a planned stop, such as a drain or handover; may exceed --ttl (default: --grace, but unlimited if you send TERM to a leader's peer elect)"},
-			cmdline.Flag{Name: "on-hup", NotEmpty: true, Complete: cmdline.FixedCompleter("stop", "forward", "restart"), Usage: "the `ACTION` to take on SIGHUP: stop, forward (pass the signal to COMMAND) or restart (restart COMMAND without releasing the lock)"},
+			cmdline.Flag{
+				Name: "ttl", Kind: cmdline.Duration,
+				Usage: "a standby takes over from a dead host after `DURATION` (default 15s)", Default: lockclient.DefaultTTL,
+			},
+			cmdline.Flag{
+				Name: "stop-timeout", Kind: cmdline.Duration,
+				Usage: "how long COMMAND has to exit before it is killed in a planned stop, such as a drain or handover; may exceed --ttl (default: --grace, but unlimited if you send TERM to a leader's peer elect)",
+			},
+			cmdline.Flag{
+				Name: "on-hup", NotEmpty: true, Complete: cmdline.FixedCompleter("stop", "forward", "restart"),
+				Usage: "the `ACTION` to take on SIGHUP: stop, forward (pass the signal to COMMAND) or restart (restart COMMAND without releasing the lock)",
+			},
 			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL (default 5s, or a third of --ttl if that is less)"},
 			noHistoryFlag(),
 		), settingFlags("redis.url", "redis.wait_replicas")...),
@@ -100,7 +122,8 @@ func runElect(inv *invocation) error {
 	lastPort := port + max(opts.Shards, 1) - 1
 	switch {
 	case inv.IsSet("shards") && (opts.Shards < 1 || opts.Shards > maxShards):
-		return exit.Usagef("--shards %d: want 1 to %d, because each shard is a process; the Go package agent/shard allows %d", opts.Shards, maxShards, api.MaxShards)
+		return exit.Usagef("--shards %d: want 1 to %d, because each shard is a process; the Go package agent/shard allows %d",
+			opts.Shards, maxShards, api.MaxShards)
 	case job.Slots > 0 && (opts.Shards > 0 || inv.IsSet("service")):
 		return exit.Usagef("--slots does not go with --shards or --service, which have one owner each: for several instances use --shards alone")
 	case inv.IsSet("stop-timeout") && job.StopTimeout < minGrace:
@@ -159,7 +182,8 @@ func commandHealthCheck(inv *invocation, shards int) (*elector.Check, error) {
 	case inv.IsSet("failover-after") && failAfter < minFailoverAfter:
 		return nil, exit.Usagef("--failover-after %v: want %v or more; leave it out for no failover", failAfter, minFailoverAfter)
 	case failAfter > 0 && interval >= failAfter:
-		return nil, exit.Usagef("--check-interval %v: want less than --failover-after, which is %v, or a healthy COMMAND would be stopped between two probes", interval, failAfter)
+		return nil, exit.Usagef("--check-interval %v: want less than --failover-after, which is %v, or a healthy COMMAND would be stopped between two probes",
+			interval, failAfter)
 	}
 	target, err := healthcheck.ParseWorkerURL(inv.Flag("check"), shards)
 	if err != nil {

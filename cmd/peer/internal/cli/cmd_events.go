@@ -164,7 +164,10 @@ func printEvent(inv *invocation, f output.Format, e api.Event) error {
 }
 
 func eventLine(e api.Event) output.Line {
-	return output.Line{Style: eventStyle(e.Type), Text: fmt.Sprintf("%s  %6d  %-13s  %s", e.At.Local().Format(time.DateTime), e.Seq, output.Cell(string(e.Type)), output.Cell(e.Text))}
+	return output.Line{
+		Style: eventStyle(e.Type),
+		Text:  fmt.Sprintf("%s  %6d  %-13s  %s", e.At.Local().Format(time.DateTime), e.Seq, output.Cell(string(e.Type)), output.Cell(e.Text)),
+	}
 }
 
 func eventStyle(t api.EventType) string {

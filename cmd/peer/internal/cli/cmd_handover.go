@@ -60,7 +60,10 @@ still steps down.`,
 		Page:      "leaders",
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "to", Usage: "make `MEMBER` the leader", NotEmpty: true, Complete: completeMembers},
-			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "exit with 75 if the successor does not have the lock after `DURATION` (default 1m)", Default: time.Minute},
+			cmdline.Flag{
+				Name: "wait", Kind: cmdline.Duration,
+				Usage: "exit with 75 if the successor does not have the lock after `DURATION` (default 1m)", Default: time.Minute,
+			},
 			outputFlag(),
 		), settingFlags("redis.url")...),
 		Args: []cmdline.Arg{{Name: "NAME", Complete: completeHeldLocks}},

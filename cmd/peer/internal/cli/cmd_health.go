@@ -49,7 +49,9 @@ binary.`,
 		Page:      "kubernetes",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "ready", Kind: cmdline.Switch, Usage: "ask whether the agent is ready for work"},
-			cmdline.Flag{Name: "election", NotEmpty: true, Usage: "ask whether this host's candidate in the election `NAME` is ready", Complete: completeElections},
+			cmdline.Flag{
+				Name: "election", NotEmpty: true, Usage: "ask whether this host's candidate in the election `NAME` is ready", Complete: completeElections,
+			},
 			cmdline.Flag{Name: "docker", Kind: cmdline.Switch, Usage: "exit with 1 instead of 2, which Docker's HEALTHCHECK reserves"},
 			outputFlag()),
 		Run: action(runHealth),

@@ -177,7 +177,8 @@ func readHistory(inv *invocation, q api.HistoryQuery) (api.History, error) {
 	defer c.Close()
 	history, err = c.History(inv, q)
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindNotFound {
-		return history, exit.WithCode(exit.Unavailable, fmt.Errorf("the agent at %s is too old to have a history: upgrade it, or ask on another host", c.Addr()))
+		return history, exit.WithCode(exit.Unavailable,
+			fmt.Errorf("the agent at %s is too old to have a history: upgrade it, or ask on another host", c.Addr()))
 	}
 	return history, err
 }

@@ -238,7 +238,9 @@ func printKeyring(inv *invocation, method string, request any) error {
 	case len(keyring.Keys) == 0:
 		inv.Note("gossip is not encrypted; see peer keyring install --help")
 	case len(keyring.Absent) > 0 && keyring.Until != nil:
-		inv.Note("these members are absent: %s; they can rejoin until %s if they have the key that was just replaced, but an older key may already have expired", output.JoinTruncated(keyring.Absent), keyring.Until.Format("2006-01-02 15:04 MST"))
+		inv.Note(
+			"these members are absent: %s; they can rejoin until %s if they have the key that was just replaced, but an older key may already have expired",
+			output.JoinTruncated(keyring.Absent), keyring.Until.Format("2006-01-02 15:04 MST"))
 	case len(keyring.Absent) > 0:
 		inv.Note("these members are absent and were not contacted: %s", output.JoinTruncated(keyring.Absent))
 	}

@@ -75,6 +75,7 @@ func printLogLine(inv *invocation, f output.Format, l api.LogLine) error {
 	case "json", "jsonl", "template":
 		return inv.PrintItem(f, l)
 	}
-	_, err := fmt.Fprintf(inv.Stdout, "%s  %-5s  %s: %s\n", l.At.Local().Format(time.DateTime), output.Cell(string(l.Level)), output.Cell(l.Logger), output.Cell(l.Text))
+	_, err := fmt.Fprintf(inv.Stdout, "%s  %-5s  %s: %s\n", l.At.Local().Format(time.DateTime),
+		output.Cell(string(l.Level)), output.Cell(l.Logger), output.Cell(l.Text))
 	return err
 }

@@ -45,7 +45,10 @@ unchanged.`,
 		Group:     groupCluster,
 		Page:      "membership",
 		Flags: clientFlags(
-			cmdline.Flag{Name: "state", Kind: cmdline.List, Usage: "only members in `STATE`: alive, suspect, failed, left or unseen", Complete: cmdline.FixedCompleter(memberStates...)},
+			cmdline.Flag{
+				Name: "state", Kind: cmdline.List, Usage: "only members in `STATE`: alive, suspect, failed, left or unseen",
+				Complete: cmdline.FixedCompleter(memberStates...),
+			},
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only members with the tag `K=V`; all given tags must match"},
 			cmdline.Flag{Name: "service", Usage: "only members that run the service `NAME`", Complete: completeServices},
 			cmdline.Flag{Name: "wide", Kind: cmdline.Switch, Usage: "more columns; the same as -o wide"},

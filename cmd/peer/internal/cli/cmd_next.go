@@ -60,7 +60,9 @@ With -o json it prints the body of GET /v1/next, unchanged.`,
 		Flags: clientFlags(
 			cmdline.Flag{Name: "policy", Usage: "choose by `POLICY` (default: round robin)", Complete: completePolicies},
 			cmdline.Flag{Name: "key", Usage: "for the policies by_key and owner: the same `KEY` gives the same member"},
-			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "only on hosts with the tag `K=V` (see peer tags; not a tag of the service); all given tags must match"},
+			cmdline.Flag{
+				Name: "tag", Kind: cmdline.List, Usage: "only on hosts with the tag `K=V` (see peer tags; not a tag of the service); all given tags must match",
+			},
 			cmdline.Flag{Name: "service-tag", Kind: cmdline.List, Usage: "only instances of SERVICE with the tag `TAG`; all given tags must match"},
 			cmdline.Flag{Name: "exclude", Kind: cmdline.List, Usage: "leave out the member `NAME`", Complete: completeMembers},
 			cmdline.Flag{Name: "explain", Kind: cmdline.Switch, Usage: "show the order, and why members are left out; does not advance the rotation"},
@@ -218,7 +220,9 @@ func drawRotation(t *output.Table, n api.Next, wide bool) {
 		if tier == "" {
 			tier = "-"
 		}
-		cells := []string{position, entry.Name, net.JoinHostPort(entry.Addr, strconv.Itoa(int(entry.Port))), tier, fmt.Sprintf("%.0f%%", 100*entry.Share), entry.Why}
+		cells := []string{
+			position, entry.Name, net.JoinHostPort(entry.Addr, strconv.Itoa(int(entry.Port))), tier, fmt.Sprintf("%.0f%%", 100*entry.Share), entry.Why,
+		}
 		if wide {
 			cells = append(cells, strconv.Itoa(entry.Strikes), output.FormatRTT(entry.LatencyMS))
 		}

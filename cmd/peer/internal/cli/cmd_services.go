@@ -162,7 +162,10 @@ func drawServices(t *output.Table, doc api.Services, wide, local, terminal bool)
 			if inst.Draining {
 				health = strings.TrimPrefix(health+", ", "-, ") + describe.WithDrainReason("draining", inst.DrainReason)
 			}
-			cells := []string{describe.Instance(g.Name, inst.ID), node, net.JoinHostPort(inst.Addr, strconv.Itoa(int(inst.Port))), health, strconv.Itoa(inst.Weight), strings.Join(inst.Tags, ",")}
+			cells := []string{
+				describe.Instance(g.Name, inst.ID), node, net.JoinHostPort(inst.Addr, strconv.Itoa(int(inst.Port))),
+				health, strconv.Itoa(inst.Weight), strings.Join(inst.Tags, ","),
+			}
 			if wide {
 				cells = append(cells, strconv.FormatBool(inst.Eligible), string(inst.State), formatTags(inst.Meta))
 			}

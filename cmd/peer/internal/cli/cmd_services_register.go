@@ -53,7 +53,9 @@ reports its health itself, with ` + "`peer services pass NAME`" + `.
 			{Name: "expire-after", Kind: cmdline.Duration, Usage: "deregister it when it has been critical for `DURATION` (default: never)"},
 		}, checkRequestFlags, clientFlags(
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "add the tag `TAG`"},
-			cmdline.Flag{Name: "weight", Kind: cmdline.Int, Usage: "give the instance weight `N` for policies such as weighted; round_robin ignores it", Default: 1},
+			cmdline.Flag{
+				Name: "weight", Kind: cmdline.Int, Usage: "give the instance weight `N` for policies such as weighted; round_robin ignores it", Default: 1,
+			},
 			cmdline.Flag{Name: "meta", Kind: cmdline.List, Keyed: true, Usage: "add the metadata `K=V`"},
 			cmdline.Flag{Name: "at", Usage: "the instance listens at `HOST` (default: the agent's own address)"},
 			cmdline.Flag{Name: "local", Kind: cmdline.Switch, Usage: "announce it on this host only; then --at may be 127.0.0.1"},

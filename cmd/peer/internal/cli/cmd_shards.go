@@ -84,7 +84,8 @@ func runShards(inv *invocation) error {
 			}
 		}
 		for _, c := range election.Conflicts {
-			inv.Note("%s has %d shards, but a candidate on %s wants %d: start it with the same --shards", output.Cell(election.Name), len(election.Shards), output.Cell(c.Node), max(c.Shards, 1))
+			inv.Note("%s has %d shards, but a candidate on %s wants %d: start it with the same --shards",
+				output.Cell(election.Name), len(election.Shards), output.Cell(c.Node), max(c.Shards, 1))
 		}
 	}
 	return inv.Print(f, doc)

@@ -151,7 +151,8 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 			c.Text = "see above"
 		}
 		style := map[api.CheckResult]string{api.CheckFail: output.Bad, api.CheckWarn: output.Warn}[c.Status]
-		t.Add(style, "check", fmt.Sprintf("%s %s: %s", map[api.CheckResult]string{api.CheckPass: "[+]", api.CheckWarn: "[!]", api.CheckFail: "[-]"}[c.Status], c.Name, c.Text))
+		t.Add(style, "check",
+			fmt.Sprintf("%s %s: %s", map[api.CheckResult]string{api.CheckPass: "[+]", api.CheckWarn: "[!]", api.CheckFail: "[-]"}[c.Status], c.Name, c.Text))
 	}
 	for _, w := range s.Warnings {
 		t.Add(output.Warn, "warning", w.Text)

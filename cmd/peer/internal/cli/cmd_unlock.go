@@ -86,7 +86,8 @@ func runUnlock(inv *invocation) error {
 		inv.Note("nobody holds the lock %s", output.Cell(name))
 		return exit.WithCode(exit.Negative, nil)
 	case outcomeUnknown:
-		return exit.WithCode(exit.CodeOfRedis(u), fmt.Errorf("unlock: %w; it may have been released anyway: see %s before you try again", u, hint.Command("peer locks %s", name)))
+		return exit.WithCode(exit.CodeOfRedis(u),
+			fmt.Errorf("unlock: %w; it may have been released anyway: see %s before you try again", u, hint.Command("peer locks %s", name)))
 	case err != nil:
 		return redisError(inv, err)
 	}

@@ -20,7 +20,9 @@ const completionTimeout = time.Second
 // agentCandidates calls fetch on the agent and returns a completion candidate for each item of the
 // response, or nil after an error. It leaves out names with shell metacharacters: any user on any
 // host can name a service or a lock, and bash inserts completions without quotes.
-func agentCandidates[T, E any](call *cmdline.Call, fetch func(*api.Client, context.Context) (T, error), items func(T) []E, toCandidate func(E) cmdline.Candidate) []cmdline.Candidate {
+func agentCandidates[T, E any](
+	call *cmdline.Call, fetch func(*api.Client, context.Context) (T, error), items func(T) []E, toCandidate func(E) cmdline.Candidate,
+) []cmdline.Candidate {
 	c, err := newLocator(call).Client(api.WithTimeout(completionTimeout))
 	if err != nil {
 		return nil

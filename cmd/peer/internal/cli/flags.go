@@ -17,7 +17,11 @@ import (
 // to an agent.
 func clientFlags(more ...cmdline.Flag) []cmdline.Flag {
 	return append(more,
-		cmdline.Flag{Name: "addr", Usage: "connect to the agent at `ADDR`: HOST:PORT, http(s)://HOST:PORT or unix:///PATH (default: the local agent's unix socket or 127.0.0.1:7980)", EnvVar: "PEER_HTTP_ADDR", NotEmpty: true},
+		cmdline.Flag{
+			Name:   "addr",
+			Usage:  "connect to the agent at `ADDR`: HOST:PORT, http(s)://HOST:PORT or unix:///PATH (default: the local agent's unix socket or 127.0.0.1:7980)",
+			EnvVar: "PEER_HTTP_ADDR", NotEmpty: true,
+		},
 		cmdline.Flag{Name: "token-file", Kind: cmdline.Path, Usage: "authenticate with the token in `FILE`", EnvVar: api.EnvTokenFile},
 		cmdline.Flag{Name: "ca-file", Kind: cmdline.Path, Usage: "verify the agent's certificate with the CA in `FILE`", EnvVar: api.EnvCAFile},
 		cmdline.Flag{Name: "cert-file", Kind: cmdline.Path, Usage: "use the client certificate in `FILE`", EnvVar: api.EnvCertFile},
@@ -49,7 +53,11 @@ func settingFlags(paths ...string) []cmdline.Flag {
 		}
 		out = append(out, f)
 	}
-	return append(out, cmdline.Flag{Name: "config", Kind: cmdline.Path, Usage: "read settings from `FILE` and the conf.d next to it (default: " + locate.DefaultConfigFile + " if it exists)", EnvVar: "PEER_CONFIG", NotEmpty: true})
+	return append(out, cmdline.Flag{
+		Name: "config", Kind: cmdline.Path,
+		Usage:  "read settings from `FILE` and the conf.d next to it (default: " + locate.DefaultConfigFile + " if it exists)",
+		EnvVar: "PEER_CONFIG", NotEmpty: true,
+	})
 }
 
 // clientRedisUsage describes --redis for the commands that can also use Redis through the agent.
@@ -94,7 +102,9 @@ func outputFlag(extra ...string) cmdline.Flag {
 		shown = append(shown, name+map[string]string{"addr": " (HOST:PORT)"}[name])
 	}
 	usage := "print as `FORMAT`: " + strings.Join(append(shown, output.Formats...), ", ") + " or template=TEXT (a Go template over the JSON)"
-	return cmdline.Flag{Name: "output", Alias: "o", Usage: usage, Complete: cmdline.FixedCompleter(slices.Concat(output.Formats, []string{"template="}, extra)...)}
+	return cmdline.Flag{
+		Name: "output", Alias: "o", Usage: usage, Complete: cmdline.FixedCompleter(slices.Concat(output.Formats, []string{"template="}, extra)...),
+	}
 }
 
 // outputFormat parses the flag -o. extra lists the command's additional formats, as for outputFlag.

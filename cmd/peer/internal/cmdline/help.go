@@ -26,7 +26,8 @@ func (cmd *Command) Help() string {
 // Man returns the name and the content of the command's man page.
 func (cmd *Command) Man() (name string, page []byte) {
 	var text strings.Builder
-	fmt.Fprintf(&text, "# SYNOPSIS\n\n%s\n# DESCRIPTION\n\n%s\n\n", CodeBlock(cmd.FullName()+" "+cmd.Synopsis), escapeEmphasis(strings.TrimSpace(cmd.Description)))
+	fmt.Fprintf(&text, "# SYNOPSIS\n\n%s\n# DESCRIPTION\n\n%s\n\n",
+		CodeBlock(cmd.FullName()+" "+cmd.Synopsis), escapeEmphasis(strings.TrimSpace(cmd.Description)))
 	for _, s := range cmd.sections() {
 		fmt.Fprintf(&text, "# %s\n\n%s\n", strings.ToUpper(s.heading), CodeBlock(s.text))
 	}

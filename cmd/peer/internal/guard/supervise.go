@@ -450,7 +450,8 @@ func (s *supervisor) checkDeadlines() {
 		if denied && !s.killDenied && now-s.deniedSince >= int64(denialDelay) {
 			s.killDenied = true
 			s.sendReport(report{Kind: reportKillDenied})
-			s.stderr.print("a process of COMMAND runs as another user and cannot be stopped: it will keep running even if the lock is lost; use `sudo peer lock … -- COMMAND`, not `peer lock … -- sudo COMMAND`")
+			s.stderr.print(
+				"a process of COMMAND runs as another user and cannot be stopped: it will keep running even if the lock is lost; use `sudo peer lock … -- COMMAND`, not `peer lock … -- sudo COMMAND`")
 		}
 	}
 }

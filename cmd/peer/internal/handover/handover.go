@@ -149,7 +149,8 @@ func (h handover) requestStepDown(ctx context.Context, before api.Lock, successo
 	}()
 	after, err := h.awaitSuccessor(ctx, before, successor, requestHold)
 	if err != nil {
-		return after, fmt.Errorf("%s was asked to hand %s over to %s: %w; %s shows who leads", before.Holder.Node, h.Name, successor, err, hint.Command("peer locks %s", h.Name))
+		return after, fmt.Errorf("%s was asked to hand %s over to %s: %w; %s shows who leads",
+			before.Holder.Node, h.Name, successor, err, hint.Command("peer locks %s", h.Name))
 	}
 	return after, nil
 }

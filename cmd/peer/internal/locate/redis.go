@@ -36,7 +36,8 @@ func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config))
 	}
 	if settings.Redis.URL == "" {
 		if prefix := l.Environ.Get("PEER_REDIS_PREFIX"); prefix != "" && !strings.HasSuffix(waitForAgentKeyspace(), "/"+prefix) {
-			return nil, exit.WithCode(exit.Config, fmt.Errorf("%s: no agent here uses the prefix %q: unset PEER_REDIS_PREFIX, or pass --redis too", l.Out.Name, prefix))
+			return nil, exit.WithCode(exit.Config,
+				fmt.Errorf("%s: no agent here uses the prefix %q: unset PEER_REDIS_PREFIX, or pass --redis too", l.Out.Name, prefix))
 		}
 		return nil, nil
 	}

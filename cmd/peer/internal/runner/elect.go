@@ -109,7 +109,9 @@ func awaitOutput(p *prefixer, sigs *Signals) {
 
 // campaign asks the agent to announce this process as a candidate. It retries while the agent is
 // unavailable or has not joined its cluster.
-func campaign(ctx context.Context, connector locker.Connector, name string, candidacy api.Candidacy, sigs *Signals, notes candidateNotes) (*api.Campaign, error) {
+func campaign(
+	ctx context.Context, connector locker.Connector, name string, candidacy api.Candidacy, sigs *Signals, notes candidateNotes,
+) (*api.Campaign, error) {
 	client, err := connector.Client()
 	if err != nil {
 		return nil, err

@@ -39,7 +39,9 @@ func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 // openLocker returns a Locker for the locks of spec.
 func openLocker(ctx context.Context, connector locker.Connector, spec *Spec) (locker.Locker, error) {
 	if runtime.GOOS != "linux" && output.IsTerminal(spec.Out.Stderr) {
-		spec.Out.Note("on %s a child of COMMAND that starts its own session may outlive the lock, and so may COMMAND when the machine sleeps; see `peer help install`", runtime.GOOS)
+		spec.Out.Note(
+			"on %s a child of COMMAND that starts its own session may outlive the lock, and so may COMMAND when the machine sleeps; see `peer help install`",
+			runtime.GOOS)
 	}
 	return locker.Open(ctx, connector, spec.Request, spec.ErrWithoutRedis)
 }

@@ -33,7 +33,8 @@ func (a *Attempt) progress() progress {
 func (p progress) Waiting(position int, holder lockclient.Holder) {
 	p.systemd.SetStandby(holder.String())
 	if p.runsUnder(holder) {
-		p.spec.Out.Note("%s is held by the outer command that runs this one, so both may wait for ever: take the lock only once, or use another NAME", output.Cell(p.name))
+		p.spec.Out.Note("%s is held by the outer command that runs this one, so both may wait for ever: take the lock only once, or use another NAME",
+			output.Cell(p.name))
 		return
 	}
 	if p.isShard || !output.IsTerminal(p.spec.Out.Stderr) {

@@ -33,5 +33,8 @@ func DieBySignal(syscall.Signal, bool) {}
 
 // CheckSystem returns an error that says why the peer command called name is unavailable.
 func CheckSystem(name string) error {
-	return exit.WithCode(exit.NotRunnable, fmt.Errorf("%s: not available on %s, where peer cannot stop all the processes that COMMAND starts; run peer in WSL, or use the HTTP API (see `peer help http`)", name, runtime.GOOS))
+	return exit.WithCode(exit.NotRunnable,
+		fmt.Errorf(
+			"%s: not available on %s, where peer cannot stop all the processes that COMMAND starts; run peer in WSL, or use the HTTP API (see `peer help http`)",
+			name, runtime.GOOS))
 }

@@ -68,7 +68,9 @@ const (
 
 func startTriggerQueue(ctx context.Context, connector locker.Connector, c *api.Client, spec *Spec, o WatchOptions) *triggerQueue {
 	ctx, cancel := context.WithCancel(ctx)
-	q := &triggerQueue{changed: make(chan struct{}, 1), failed: make(chan error, 1), connector: connector, out: spec.Out, cancel: cancel, ended: make(chan struct{})}
+	q := &triggerQueue{
+		changed: make(chan struct{}, 1), failed: make(chan error, 1), connector: connector, out: spec.Out, cancel: cancel, ended: make(chan struct{}),
+	}
 	q.damper = newWarningDamper(o.Splay, q.putService)
 	go func() {
 		defer close(q.ended)
@@ -277,7 +279,9 @@ func updatesFrom(ctx context.Context, c *api.Client, o WatchOptions, start time.
 // followEvents yields the events with these names. COMMAND does not run for events from before the
 // watch began: the events that the agent already had then, and any event sent before start. The
 // agent can receive such old events late, when it joins the cluster.
-func followEvents(ctx context.Context, c *api.Client, names []string, start time.Time, agentStartedLater bool, yield func(func(*triggerQueue) error, error) bool) {
+func followEvents(
+	ctx context.Context, c *api.Client, names []string, start time.Time, agentStartedLater bool, yield func(func(*triggerQueue) error, error) bool,
+) {
 	markAnswered := func(q *triggerQueue) error {
 		q.mu.Lock()
 		defer q.mu.Unlock()
