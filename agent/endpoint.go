@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"sync/atomic"
 
@@ -23,6 +22,7 @@ import (
 	"github.com/peerhq/peer/internal/neterr"
 	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/internal/sandbox"
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // endpoint is the local HTTP endpoint. Its listeners open early in the agent's start (listen),
@@ -145,13 +145,13 @@ func loadTLS(c HTTPTLS) (*tls.Config, error) {
 	if c.CertFile == "" || c.KeyFile == "" {
 		return nil, nil
 	}
-	cert, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
+	cert, err := secret.LoadKeyPair(c.CertFile, c.KeyFile)
 	if err != nil {
 		return nil, err
 	}
 	out := &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13}
 	if c.ClientCAFile != "" {
-		pem, err := os.ReadFile(c.ClientCAFile)
+		pem, err := secret.ReadPEM(c.ClientCAFile)
 		if err != nil {
 			return nil, config.Wrong("http.tls.client_ca_file", err)
 		}

@@ -58,7 +58,7 @@ func (c Credentials) Options() ([]Option, error) {
 	}
 	conf := &tls.Config{MinVersion: tls.VersionTLS12}
 	if c.CAFile != "" {
-		pem, err := os.ReadFile(c.CAFile)
+		pem, err := secret.ReadPEM(c.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("read the CA of the agent's certificate: %w", err)
 		}
@@ -72,7 +72,7 @@ func (c Credentials) Options() ([]Option, error) {
 			naming.Choose("Credentials.CertFile and KeyFile", "a certificate file and a key file"), EnvCertFile, EnvKeyFile)
 	}
 	if c.CertFile != "" {
-		cert, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
+		cert, err := secret.LoadKeyPair(c.CertFile, c.KeyFile)
 		if err != nil {
 			return nil, fmt.Errorf("read the client's certificate: %w", err)
 		}

@@ -6,6 +6,8 @@ import (
 	"os"
 	"reflect"
 	"slices"
+
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // Changes is the result of a reload: the paths of all settings, grouped by outcome.
@@ -29,7 +31,7 @@ func ReadFileDigests(c any) FileDigests {
 		if fi, err := os.Stat(v.String()); err != nil || !fi.Mode().IsRegular() {
 			continue // a pipe can be read only once
 		}
-		if b, err := os.ReadFile(v.String()); err == nil {
+		if b, err := secret.ReadPEM(v.String()); err == nil { // no other kind of file may be larger
 			out[path] = sha256.Sum256(b)
 		}
 	}

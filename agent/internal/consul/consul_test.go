@@ -195,7 +195,7 @@ func TestInvalidOrUnsupportedRequestsAreRejected(t *testing.T) {
 		"health/service/web?passing=perhaps": "400 Invalid value for ?passing",
 		"health/service/web?filter=(":        "400 Failed to create filter:",
 		"health/service/web?filter=Port==1":  "400 Failed to create filter:",
-		"catalog/nodes?filter=((((((((((((":  "400 Failed to create filter:", // must not take exponential time
+		"catalog/nodes?filter=((((((((((((":  "400 Failed to create filter: it is nested too deeply", // must not take exponential time
 		"status/peers?filter=Port==1":        "400 Invalid query: filters are not supported",
 		"health/service/web?ns=other":        "400 Invalid query: ns",
 		"health/service/web?dc=east":         "500 No path to datacenter",

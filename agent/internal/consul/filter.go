@@ -1,6 +1,7 @@
 package consul
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"regexp/syntax"
@@ -37,7 +38,7 @@ var (
 
 // newFilter compiles a filter for values of the type of item.
 func newFilter(text string, item any) (*bexpr.Evaluator, error) {
-	tree, err := bexpr.Parse("", []byte(text), bexpr.MaxExpressions(maxFilterSteps))
+	tree, err := parseFilter(text)
 	if err != nil {
 		return nil, err
 	}
@@ -48,6 +49,17 @@ func newFilter(text string, item any) (*bexpr.Evaluator, error) {
 				maxPatternsSize)
 	}
 	return bexpr.CreateEvaluatorForType(text, nil, item)
+}
+
+// parseFilter parses text in at most maxFilterSteps. The parser returns syntax errors, but panics at
+// that limit, with an error that it does not export.
+func parseFilter(text string) (tree any, err error) {
+	defer func() {
+		if recover() != nil {
+			err = errors.New("it is nested too deeply or too long: use fewer conditions, and at most five levels of parentheses")
+		}
+	}()
+	return bexpr.Parse("", []byte(text), bexpr.MaxExpressions(maxFilterSteps), bexpr.Recover(false))
 }
 
 // patternsSize returns the total size of the regular expressions in a parsed filter. Once the

@@ -109,7 +109,7 @@ func readPassword(to **string, path string) error {
 }
 
 func (c *Contents) readCA(path string) error {
-	pem, err := os.ReadFile(path)
+	pem, err := secret.ReadPEM(path)
 	if err != nil {
 		return err
 	}
@@ -122,7 +122,7 @@ func (c *Contents) readCA(path string) error {
 
 // readPair reads a certificate and its key. They do not match while only one has been replaced.
 func (c *Contents) readPair(certPath, keyPath string) error {
-	cert, err := os.ReadFile(certPath)
+	cert, err := secret.ReadPEM(certPath)
 	if err != nil {
 		return err
 	}
