@@ -16,5 +16,5 @@
 // Package internal/catalog indexes services and selects instances, and internal/feed stores events.
 // The servers in internal/httpapi, internal/dns and internal/consul read from those two packages.
 // The servers refuse to select instances until the agent has joined its cluster (see
-// requireJoined). The file parts.go lists all components in startup order.
+// requireJoined). The file components.go lists all components in startup order.
 package agent

@@ -22,7 +22,7 @@ func describeKeys(k lockclient.KeyCount) (keys, fix string) {
 	switch {
 	case k.PermanentFences > k.Fences/2 && k.Fences > k.Others:
 		keys += fmt.Sprintf("; about %d fences are from v0.3.0 or earlier, and never expire", k.PermanentFences)
-		return keys, "raise maxmemory, and give these fences an expiry: see `peer help upgrading`"
+		return keys, `raise maxmemory, and give these fences an expiry: see "Upgrading from v0.3.0" in peer's CHANGELOG.md`
 	case k.Fences > k.Others:
 		return keys, "raise maxmemory, or use fewer lock names, because each name's fencing token is kept for 25 hours; `redis-cli --memkeys` finds large keys"
 	}

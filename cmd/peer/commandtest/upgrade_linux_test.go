@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
-// These tests cover what `peer help upgrading` promises to users of v0.2.0.
+// These tests cover what the changelog promises to users of v0.2.0.
 
 func TestScriptUnderSetsidLeadsItsGroup(t *testing.T) {
 	if _, err := exec.LookPath("setsid"); err != nil {
