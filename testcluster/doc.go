@@ -9,9 +9,9 @@
 //
 // These are the faults that peer survives, with their tests: in virtual time (V), over
 // loopback (L), or with real binaries, mostly in network namespaces (P; p if only with
-// PEER_TEST_TIER=long). Run one with PEER_TEST_TIER=full go test -run NAME -v and its package; it
-// prints measurements. More tests of locks are in lockclient/servertest. README.md has the results of
-// the long runs.
+// PEER_TEST_TIER=long). They are in testcluster/e2e unless the table names another package.
+// Run one with PEER_TEST_TIER=full go test -run NAME -v and its package; it prints measurements.
+// More tests of locks are in lockclient/servertest. README.md has the results of the long runs.
 //
 //	kill -9; three of ten at once           V L P  TestKilledPeerIsNeverSelectedAgain, TestSimultaneousCrashesAreDetected
 //	power off, cable cut                    V P    TestSilentPeerIsDeclaredUnreachable

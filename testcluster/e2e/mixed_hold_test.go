@@ -1,0 +1,67 @@
+package e2e
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// An agent running the last release sees an announced instance appear and then crash.
+func TestMixedVersionsSeeAnnouncedInstance(t *testing.T) {
+	slow.Test(t)
+	seesHeldInstance(t, testcluster.LastRelease())
+}
+
+// v0.6.0 is the last release that does not support announcements itself.
+func TestV060SeesAnnouncedInstance(t *testing.T) {
+	slow.Full(t)
+	seesHeldInstance(t, testcluster.Releases[5])
+}
+
+func seesHeldInstance(t *testing.T, release testcluster.Release) {
+	t.Parallel()
+	binary := release.Binary(t)
+	testcluster.Processes(t, func(w *World) {
+		old := w.Start(testcluster.Spec{Name: "old", Binary: binary})
+		host := w.Start(testcluster.Spec{Name: "new", Join: []string{old.Addr()}})
+		process, crash := context.WithCancel(w.Context())
+		defer crash()
+		client, err := api.NewClient(host.Client().Addr(), api.WithDialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if process.Err() != nil {
+				return nil, errors.New("the process has crashed")
+			}
+			conn, err := host.Dial(ctx, network, addr)
+			if err == nil {
+				context.AfterFunc(process, func() { conn.Close() })
+			}
+			return conn, err
+		}))
+		if err != nil {
+			w.Fatal(err)
+		}
+		announcement, err := client.Announce(w.Context(), "web", api.Registration{Port: 8000})
+		if err != nil {
+			w.Fatal(err)
+		}
+		defer announcement.Close()
+		expectEligible := func(want int) {
+			w.Eventually(20*time.Second, fmt.Sprint(want, " in rotation"), func() error {
+				g, err := old.Client().Service(w.Context(), "web", api.ServicesQuery{})
+				if err == nil && g.Eligible != want {
+					return fmt.Errorf("got %+v", g)
+				}
+				return err
+			})
+		}
+		expectEligible(1)
+		crash()
+		expectEligible(0)
+	})
+}
