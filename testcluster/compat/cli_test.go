@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/peerhq/peer/testcluster"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -19,15 +20,17 @@ var (
 	envVariable  = regexp.MustCompile(`(?m)^PEER_\w+`)
 )
 
-func describeCLI(t *testing.T, p peer, release string) facts {
+func describeCLI(t *testing.T, p peer) facts {
 	f := facts{}
 	for _, m := range helpCommand.FindAllStringSubmatch(p.must(t, nil, "help"), -1) {
 		f.addCommand(t, p, m[1])
 	}
 	// A deprecated command may be missing from the lists.
-	for subject := range readFacts(t, filepath.Join(release, "cli.txt")) {
-		if command, ok := strings.CutPrefix(subject, "command "); ok {
-			f.addCommand(t, p, command)
+	for _, r := range testcluster.Releases {
+		for subject := range readFacts(t, filepath.Join("testdata", r.Name, "cli.txt")) {
+			if command, ok := strings.CutPrefix(subject, "command "); ok {
+				f.addCommand(t, p, command)
+			}
 		}
 	}
 	f.addScript(t, p)

@@ -23,31 +23,50 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// parts holds the functions that each describe one aspect of a binary. Their release argument is
-// the testdata directory of the release to compare against.
-var parts = map[string]func(t *testing.T, p peer, release string) facts{
-	"cli":    describeCLI,
-	"config": describeConfig,
-	"http":   describeHTTP,
-	"stored": describeStored,
+// A describer finds the facts about one aspect of a binary. Either function may be nil.
+type describer struct {
+	binary func(t *testing.T, p peer) facts             // what the binary offers
+	files  func(t *testing.T, p peer, dir string) facts // how it reads the files in a release's testdata directory
+}
+
+var parts = map[string]describer{
+	"cli":    {binary: describeCLI},
+	"config": {binary: describeSettings, files: describeConfigFile},
+	"http":   {binary: describeHTTP},
+	"stored": {files: describeStored},
+}
+
+// prepare describes the binary once. The returned function adds the facts about a release's files.
+func (d describer) prepare(t *testing.T, p peer) func(t *testing.T, release string) facts {
+	common := facts{}
+	if d.binary != nil {
+		common = d.binary(t, p)
+	}
+	return func(t *testing.T, release string) facts {
+		f := maps.Clone(common)
+		if d.files != nil {
+			maps.Copy(f, d.files(t, p, filepath.Join("testdata", release)))
+		}
+		return f
+	}
 }
 
 func TestCurrentTreeIsCompatibleWithEveryRelease(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	today := peer(testenv.Binary(t))
-	for _, r := range testcluster.Releases {
-		for part, describe := range parts {
-			t.Run(r.Name+"/"+part, func(t *testing.T) {
-				t.Parallel()
-				dir := filepath.Join("testdata", r.Name)
-				was := readFacts(t, filepath.Join(dir, part+".txt"))
-				if len(was) == 0 {
-					t.Fatalf("nothing is recorded: run go test ./testcluster/compat -run Record -record %s", r.Name)
-				}
-				checkBreaks(t, r.Name, part, was.lostIn(describe(t, today, dir)))
-			})
-		}
+	for part, d := range parts {
+		t.Run(part, func(t *testing.T) {
+			t.Parallel()
+			describe := d.prepare(t, today)
+			for _, r := range testcluster.Releases {
+				t.Run(r.Name, func(t *testing.T) {
+					t.Parallel()
+					was := readSnapshot(t, r.Name, part)
+					checkBreaks(t, r.Name, part, was.lostIn(describe(t, r.Name)))
+				})
+			}
+		})
 	}
 }
 
@@ -55,11 +74,11 @@ func TestRecord(t *testing.T) {
 	if *record == "" {
 		t.Skip("by hand: -record NAME records a release")
 	}
-	i := slices.IndexFunc(testcluster.Releases, func(r testcluster.Release) bool { return r.Name == *record })
-	if i < 0 {
-		t.Fatalf("add %s to testcluster.Releases first", *record)
+	last := testcluster.Releases[len(testcluster.Releases)-1]
+	if last.Name != *record {
+		t.Fatalf("%s must be the last entry of testcluster.Releases, because each snapshot builds on the previous one", *record)
 	}
-	p := peer(testcluster.Releases[i].Binary(t))
+	p := peer(last.Binary(t))
 	dir := filepath.Join("testdata", *record)
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		t.Fatalf("%v: a release is recorded once; to do it again, remove the directory", err)
@@ -67,9 +86,11 @@ func TestRecord(t *testing.T) {
 	recordConfig(t, p, dir)
 	recordDataDir(t, p, dir)
 	recordRedis(t, p, dir)
-	for part, describe := range parts {
+	for part, d := range parts {
 		t.Run(part, func(t *testing.T) {
-			writeFile(t, filepath.Join(dir, part+".txt"), describe(t, p, dir).String())
+			describe := d.prepare(t, p)
+			changes := describe(t, *record).changesSince(baseline(t, *record, part))
+			writeFile(t, filepath.Join(dir, part+".txt"), changes)
 		})
 	}
 }
@@ -193,7 +214,8 @@ func TestAcceptedBreaksHaveReasons(t *testing.T) {
 			release, rest, _ := strings.Cut(line, " ")
 			part, _, _ := strings.Cut(rest, " ")
 			known := slices.ContainsFunc(testcluster.Releases, func(r testcluster.Release) bool { return r.Name == release })
-			knownPart := slices.Contains([]string{"go", "python", "node"}, part) || parts[part] != nil
+			_, recorded := parts[part]
+			knownPart := slices.Contains([]string{"go", "python", "node"}, part) || recorded
 			valid := known && knownPart
 			if release != "#" && !valid {
 				t.Errorf("an accepted break must have the form RELEASE PART BREAK with a known release and part, got the line %s", line)

@@ -67,7 +67,7 @@ func recordConfig(t *testing.T, p peer, release string) {
 	writeFile(t, filepath.Join(release, "shown.yaml"), p.must(t, nil, "config", "show", "--name", "a", "--config", file))
 }
 
-func describeConfig(t *testing.T, p peer, release string) facts {
+func describeSettings(t *testing.T, p peer) facts {
 	f := facts{}
 	file := filepath.Join(t.TempDir(), "peer.yaml")
 	defaults := settings(t, p, nil)
@@ -89,8 +89,12 @@ func describeConfig(t *testing.T, p peer, release string) facts {
 		f.add(setting, "reads "+s.yaml+" as "+fromFile)
 		f.add("variable "+variable, "reads "+s.variable+" as "+fromVariable)
 	}
+	return f
+}
 
-	shown := writeFile(t, file, readFile(t, filepath.Join(release, "shown.yaml")))
+func describeConfigFile(t *testing.T, p peer, release string) facts {
+	f := facts{}
+	shown := writeFile(t, filepath.Join(t.TempDir(), "peer.yaml"), readFile(t, filepath.Join(release, "shown.yaml")))
 	valid := p.run(t, nil, "config", "validate", "--config", shown)
 	if valid.code != 0 {
 		t.Log(valid.stderr)

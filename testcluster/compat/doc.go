@@ -14,6 +14,10 @@
 //	python  the package's names and signatures, compared with the source of the release, and its types
 //	node    the package's exports and methods, compared in the same way, and its types
 //
+// The files of cli, config and http hold only what changed since the previous release, and may
+// be empty. A line adds a subject or replaces all its properties. A line with "-" in its first
+// column drops the subject in the second; the earlier releases still require that subject.
+//
 // testdata/accepted.txt lists the breaks that cannot be repaired, with the reasons.
 // The tests named TestLastRelease… run the last release's own tests against this tree.
 // TestUpgradeAndRollbackKeepServicesAndLocks in testcluster runs the last release and this tree in

@@ -134,7 +134,7 @@ SRV _web._tcp.service.peer.
 A a.node.peer.
 A nothing.service.peer.`
 
-func describeHTTP(t *testing.T, p peer, _ string) facts {
+func describeHTTP(t *testing.T, p peer) facts {
 	f := facts{}
 	dir := p.agentDir(t, "tags: {role: web}\nservices: [{name: web, port: 80, tags: [v1], meta: {k: v}}]")
 	a := p.start(t, dir, "a", "127.0.0.1", "--redis", "redis://"+testredis.StartAny(t).Addr())
