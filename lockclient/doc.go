@@ -81,7 +81,7 @@
 //
 // # Further reading
 //
-// In the manual (cmd/peer/manual), redis.md explains how each kind of Redis failure affects
+// In the manual (cmd/peer/manual), outages.md explains how each kind of Redis failure affects
 // holders, waiters and new requests, and security.md lists the required ACL. The
 // testingWithMiniredis example shows how to test your own code.
 package lockclient

@@ -2,7 +2,7 @@ package restart
 
 import "time"
 
-// These windows decide how long an absent agent or Redis counts as restarting. `peer help locking`
+// These windows decide how long an absent agent or Redis counts as restarting. `peer help outages`
 // describes them for users, and the Python and Node packages each have a file with the same values.
 const (
 	// AgentWindow is how long a restart of the agent may take: it needs up to 2 s to stop, systemd

@@ -437,8 +437,8 @@ func TestManualListsExactlyTheTestedGuarantees(t *testing.T) {
 		}
 		fmt.Fprintf(&want, "| %s | %s | %s | %s |\n", g.fault, g.holders, g.waiters, newRequest)
 	}
-	page := string(locktest.Must[[]byte](t)(os.ReadFile("../../cmd/peer/manual/redis.md")))
+	page := string(locktest.Must[[]byte](t)(os.ReadFile("../../cmd/peer/manual/outages.md")))
 	if !strings.Contains(page, "|---|\n"+want.String()+"\n") {
-		t.Errorf("redis.md lacks this table:\n%s", &want)
+		t.Errorf("outages.md lacks this table:\n%s", &want)
 	}
 }

@@ -39,15 +39,11 @@ func goBlocks(t *testing.T, page string) (texts []string) {
 	return texts
 }
 
-// linkedFiles returns the files to which a page links. Each must exist.
+// linkedFiles returns the files to which a page links.
 func linkedFiles(t *testing.T, page string) (files []string) {
 	t.Helper()
-	for _, m := range regexp.MustCompile(`\]\(([^):#]+)[)#]`).FindAllStringSubmatch(readText(t, page), -1) {
-		file := filepath.Join(filepath.Dir(page), m[1])
-		if _, err := os.Stat(file); err != nil {
-			t.Errorf("%s has a broken link: %v", page, err)
-		}
-		files = append(files, file)
+	for _, l := range linksOf(t, page) {
+		files = append(files, l.file)
 	}
 	return files
 }

@@ -84,7 +84,7 @@ func (e copiedError) warning(aside string) api.Warning {
 	return api.Warning{
 		Code: CodeCopied,
 		Text: fmt.Sprintf("the data dir was copied from %s, so its services, tags and drains are ignored and kept in %s", e.original, aside),
-		Fix:  "nothing to do on a new host; if the disk was moved here, see `peer help discovery`",
+		Fix:  "nothing to do on a new host; if the disk was moved here, see `peer help outages`",
 	}
 }
 

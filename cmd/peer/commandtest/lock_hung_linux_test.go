@@ -22,10 +22,10 @@ func TestCronRecipeStopsAHungJob(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFleet(t)
-			r := manualRecipe(t, "nightly")
+			r := manualRecipe(t, "cron", "nightly")
 			r.args[slices.Index(r.args, "--at-least")+1] = "1s"
 			r.args = slices.Insert(r.args, 1, "--grace=1s")
-			timeout := strings.Fields(findLines(t, "../manual/systemd.md", `.* nightly -- (timeout -k .*) dump`)[0])
+			timeout := strings.Fields(findLines(t, "../manual/cron.md", `.* nightly -- (timeout -k .*) dump`)[0])
 			timeout[2] = "1s"
 			start := func(host string) *process {
 				p := f.prepare(r, host)

@@ -52,8 +52,8 @@ func helpRecipe(t *testing.T, command, word string) recipe {
 	return findRecipe(t, cmdline.Find(cli.App().Commands, command).Examples, word)
 }
 
-func manualRecipe(t *testing.T, word string) recipe {
-	page, _ := manual.Page("systemd")
+func manualRecipe(t *testing.T, topic, word string) recipe {
+	page, _ := manual.Page(topic)
 	return findRecipe(t, page, word)
 }
 
@@ -258,7 +258,7 @@ const redisOutage = 20 * time.Second
 
 func TestRecipeForCronRunsTheJobOnce(t *testing.T) {
 	t.Parallel()
-	for source, r := range map[string]recipe{"manual": manualRecipe(t, "nightly"), "help": helpRecipe(t, "lock", "nightly")} {
+	for source, r := range map[string]recipe{"manual": manualRecipe(t, "cron", "nightly"), "help": helpRecipe(t, "lock", "nightly")} {
 		for _, moment := range []string{"before", "during", "at the end of"} {
 			t.Run(fmt.Sprintf("%s, Redis restarts %s the job", source, moment), func(t *testing.T) {
 				f := newFleet(t)
@@ -352,7 +352,7 @@ func TestElectUnitBacksOffWhenItsCommandKeepsCrashing(t *testing.T) {
 
 func TestRecipesRecoverFromABadRelease(t *testing.T) {
 	t.Parallel()
-	dropIn := manualRecipe(t, "scheduler")
+	dropIn := manualRecipe(t, "systemd", "scheduler")
 	dropIn.supervised = true
 	units := map[string]recipe{"unit": unitRecipe(t, ""), "unit with shards": shardedUnit(t)}
 	for source, r := range units {

@@ -23,7 +23,7 @@ func TestElectRecipesLetASlowWorkerFinish(t *testing.T) {
 		"manual":  findRecipe(t, indentedBlock(t, "leaders", "peer elect"), "elect"),
 		"help":    helpRecipe(t, "elect", "scheduler"),
 		"unit":    unitRecipe(t, unitOptions),
-		"drop-in": manualRecipe(t, "scheduler"),
+		"drop-in": manualRecipe(t, "systemd", "scheduler"),
 		"compose": findRecipe(t, findLines(t, "../examples/compose/app", `(peer elect .*)`)[0], "elect"),
 	} {
 		t.Run(source, func(t *testing.T) {

@@ -3,6 +3,7 @@ package manual
 
 import (
 	"embed"
+	"regexp"
 	"strings"
 )
 
@@ -16,14 +17,18 @@ var files embed.FS
 // Topics are the names of the pages, in the order in which a new user needs them.
 var Topics = []string{
 	"start", "moving", "install", "systemd", "kubernetes", "autoscaling", "configuration", "network", "security", "membership", "keys",
-	"discovery", "checks", "dns", "consul", "balancing", "locking", "leaders", "runs", "redis", "python", "node", "go", "clients", "http", "troubleshooting", "alerts", "metrics",
-	"capacity", "upgrading", "declined",
+	"discovery", "checks", "dns", "consul", "balancing", "locking", "cron", "leaders", "runs", "redis", "outages",
+	"python", "node", "go", "clients", "http", "troubleshooting", "alerts", "metrics", "capacity", "upgrading", "declined",
 }
 
-// Page returns the page called name, and false if there is none.
+// linkPattern matches a link to a page or a section, but not Go code such as f[T](x).
+const linkPattern = `\[([^\[\]]+)\]\((?:[a-z]+\.md|#)[^)\s]*\)`
+
+// Page returns the page called name, and false if there is none. Links are reduced to their text,
+// because a terminal cannot follow them.
 func Page(name string) (page string, ok bool) {
 	text, err := files.ReadFile(name + ".md")
-	return string(text), err == nil
+	return regexp.MustCompile(linkPattern).ReplaceAllString(string(text), "$1"), err == nil
 }
 
 // Title returns the first line of a page without the leading #.

@@ -1,4 +1,4 @@
-// How long the package allows for a restart of the agent. See `peer help locking`.
+// How long the package allows for a restart of the agent. See `peer help outages`.
 "use strict";
 
 /** How long calls wait for the agent. It takes up to 2 s to stop, systemd waits 1 s, and the rest is for starting. */

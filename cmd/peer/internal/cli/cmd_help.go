@@ -14,12 +14,13 @@ import (
 
 func helpCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:        "help",
-		Synopsis:    "[COMMAND | TOPIC]",
-		Summary:     "show this list, or help on a command or topic",
-		Description: "Lists all commands and topics, or prints the help on one of them. `peer COMMAND --help` is the same.\n`peer man` writes it all as man pages.",
-		Group:       groupSetup,
-		Args:        []cmdline.Arg{{Name: "COMMAND | TOPIC", Optional: true, Complete: completeHelpSubjects}, {Optional: true, Complete: completeHelpSubjects}},
+		Name:     "help",
+		Synopsis: "[COMMAND | TOPIC]",
+		Summary:  "show this list, or help on a command or topic",
+		Description: "Lists all commands and topics, or prints the help on one of them. `peer COMMAND --help` is the same.\n" +
+			"Any other word lists the sections of the manual that mention it.\n`peer man` writes it all as man pages.",
+		Group: groupSetup,
+		Args:  []cmdline.Arg{{Name: "COMMAND | TOPIC", Optional: true, Complete: completeHelpSubjects}, {Optional: true, Complete: completeHelpSubjects}},
 		Run: action(func(inv *invocation) error {
 			if len(inv.Args) == 0 {
 				return inv.PrintBody([]byte(overview()))
@@ -30,6 +31,9 @@ func helpCommand() *cmdline.Command {
 			}
 			parent := ""
 			all := App().Commands
+			if cmdline.Find(all, inv.Args[0]) == nil {
+				printMentions(inv.Stdout, strings.Join(inv.Args, " "))
+			}
 			var cmd *cmdline.Command
 			for _, word := range inv.Args {
 				cmd = cmdline.Find(all, word)
@@ -48,6 +52,17 @@ func helpCommand() *cmdline.Command {
 			}
 			return inv.PrintBody([]byte(cmd.Help()))
 		}),
+	}
+}
+
+// printMentions lists the sections of the manual that mention phrase, if there are any.
+func printMentions(w io.Writer, phrase string) {
+	var rows [][2]string
+	for _, section := range manual.Search(phrase) {
+		rows = append(rows, [2]string{"peer help " + section.Topic, section.Heading})
+	}
+	if len(rows) > 0 {
+		fmt.Fprintf(w, "These sections of the manual mention %q:\n%s\n", phrase, cmdline.Columns(rows))
 	}
 }
 

@@ -25,7 +25,7 @@ forwarded to COMMAND. If the lock cannot be renewed, or peer is killed, COMMAND 
 descendants are stopped before another process can get the lock.
 
 If you can read the Redis settings, peer connects to Redis directly. Otherwise this host's
-agent holds the lock for you.`,
+agent holds the lock for you. For scheduled jobs, see ` + "`peer help cron`.",
 		Examples: `
 			# one deployment at a time, first come, first served
 			peer lock deploy -- ./deploy.sh production
