@@ -20,7 +20,7 @@
 //
 // testdata/accepted.txt lists the breaks that cannot be repaired, with the reasons.
 // The tests named TestLastRelease… run the last release's own tests against this tree.
-// TestUpgradeAndRollbackKeepServicesAndLocks in testcluster runs the last release and this tree in
+// TestUpgradeAndRollbackKeepServicesAndLocks in testcluster/e2e runs the last release and this tree in
 // one cluster.
 //
 // To check:
