@@ -71,9 +71,6 @@ func fingerprint(root fs.FS, dataDir string) string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%s %q %q %q", schemaMachine, id, cards, dataDir)))
 }
 
-// CodeCopied is the code of the warning that a clone ignores its original's state file.
-const CodeCopied = "services_copied"
-
 // copiedError means that the state file was written under another name on another machine.
 type copiedError struct{ original string }
 
@@ -82,7 +79,7 @@ func (e copiedError) Error() string { return "was copied from the host of the me
 // warning describes the copied file, which has been renamed to aside.
 func (e copiedError) warning(aside string) api.Warning {
 	return api.Warning{
-		Code: CodeCopied,
+		Code: "services_copied",
 		Text: fmt.Sprintf("the data dir was copied from %s, so its services, tags and drains are ignored and kept in %s", e.original, aside),
 		Fix:  "nothing to do on a new host; if the disk was moved here, see `peer help outages`",
 	}
