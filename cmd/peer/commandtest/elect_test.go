@@ -10,7 +10,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -22,14 +21,6 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
-
-// peerElect prepares `peer elect ARGS`, using the Redis server r.
-func peerElect(t testing.TB, r *testredis.Server, args ...string) *process {
-	t.Helper()
-	p := peerLock(t, r)
-	p.Args = append([]string{"peer", "elect"}, args...)
-	return p
-}
 
 // A lineLog is a file to which COMMANDs append lines, typically one when they start.
 type lineLog struct {
@@ -273,68 +264,6 @@ func TestElectKillsPartitionedLeaderBeforeItsSuccessorStarts(t *testing.T) {
 	}
 	if got := p.code(); got != exit.LockLost {
 		t.Errorf("the first peer process exited with %d, want %d", got, exit.LockLost)
-	}
-}
-
-// A tcpProxy forwards connections to one address, so that a test can cut off a single process.
-type tcpProxy struct {
-	addr string
-	l    net.Listener
-
-	mu    sync.Mutex
-	conns []net.Conn
-	isCut bool
-}
-
-func newTCPProxy(t testing.TB, to string) *tcpProxy {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	w := &tcpProxy{addr: l.Addr().String(), l: l}
-	t.Cleanup(w.cut)
-	go func() {
-		for {
-			a, err := l.Accept()
-			if err != nil {
-				return
-			}
-			b, err := net.Dial("tcp", to)
-			if err != nil {
-				a.Close()
-				continue
-			}
-			if !w.add(a, b) {
-				return
-			}
-			go func() { _, _ = io.Copy(a, b); a.Close() }()
-			go func() { _, _ = io.Copy(b, a); b.Close() }()
-		}
-	}()
-	return w
-}
-
-func (w *tcpProxy) add(conns ...net.Conn) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.conns = append(w.conns, conns...)
-	if w.isCut {
-		for _, c := range conns {
-			c.Close()
-		}
-	}
-	return !w.isCut
-}
-
-// cut closes the listener and all connections, permanently.
-func (w *tcpProxy) cut() {
-	w.l.Close()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.isCut = true
-	for _, c := range w.conns {
-		c.Close()
 	}
 }
 
