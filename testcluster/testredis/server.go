@@ -4,7 +4,6 @@ package testredis
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -51,6 +50,7 @@ type Redis interface {
 // proxy, which injects the network faults.
 type Server struct {
 	t     testing.TB
+	path  string // of redis-server
 	args  []string
 	dir   string        // holds the socket and log of redis-server; empty when embedded
 	cmd   *exec.Cmd     // nil when embedded or killed
@@ -61,17 +61,24 @@ type Server struct {
 
 var _ Redis = (*Server)(nil)
 
-// Start starts a redis-server without persistence on a free loopback port. args are
-// additional settings, such as "--requirepass", "secret". It is stopped when the test
-// ends. If there is no redis-server on the PATH, the test is skipped, or fails if
-// PEER_TEST_REQUIRE names redis.
-func Start(t testing.TB, args ...string) *Server {
+// Binary returns the path of redis-server. If there is none on the PATH, the test is skipped, or
+// fails if PEER_TEST_REQUIRE names redis.
+func Binary(t testing.TB) string {
 	t.Helper()
 	testenv.NeedsUnix(t, "redis-server")
-	if _, err := exec.LookPath("redis-server"); err != nil {
+	path, err := exec.LookPath("redis-server")
+	if err != nil {
 		testenv.Unavailable(t, "redis", "no redis-server on the PATH: install redis to run this test")
 	}
-	r := &Server{t: t, args: args, dir: testenv.ShortDir(t)}
+	return path
+}
+
+// Start starts a redis-server without persistence on a free loopback port. args are
+// additional settings, such as "--requirepass", "secret". It is stopped when the test
+// ends. See [Binary] for what happens without a redis-server.
+func Start(t testing.TB, args ...string) *Server {
+	t.Helper()
+	r := &Server{t: t, path: Binary(t), args: args, dir: testenv.ShortDir(t)}
 	r.proxy = newProxy(t, func() (net.Conn, error) { return net.Dial("unix", r.socket()) })
 	t.Cleanup(func() {
 		r.proxy.close()
@@ -211,7 +218,7 @@ func (r *Server) start() {
 	}
 	defer log.Close()
 	args := append([]string{"--port", "0", "--unixsocket", r.socket(), "--save", "", "--appendonly", "no", "--dir", r.dir}, r.args...)
-	cmd := exec.Command("redis-server", args...)
+	cmd := exec.Command(r.path, args...)
 	cmd.Stdout = log
 	cmd.Stderr = log
 	r.ended, err = testenv.StartProcess(cmd)
@@ -220,13 +227,13 @@ func (r *Server) start() {
 	}
 	r.cmd = cmd
 	for end := time.Now().Add(10 * time.Second); ; time.Sleep(5 * time.Millisecond) {
-		err := ping(r.socket())
-		if err == nil {
+		reply, err := Ping("unix", r.socket())
+		if err == nil && !strings.HasPrefix(reply, "-LOADING") {
 			return
 		}
 		if time.Now().After(end) {
 			out, _ := os.ReadFile(log.Name())
-			r.t.Fatalf("redis-server does not answer: %v\n%s", err, out)
+			r.t.Fatalf("redis-server is not ready: reply %q, error %v\n%s", reply, err, out)
 		}
 	}
 }
@@ -242,21 +249,17 @@ func (r *Server) stop() {
 	}
 }
 
-// ping returns nil if the server is ready. Any reply but LOADING counts, even an error such as a
-// missing password.
-func ping(socket string) error {
-	c, err := net.DialTimeout("unix", socket, time.Second)
+// Ping returns the server's reply to PING. An error reply, such as for a missing password, is
+// returned like any other.
+func Ping(network, addr string) (string, error) {
+	c, err := net.DialTimeout(network, addr, time.Second)
 	if err != nil {
-		return err
+		return "", err
 	}
 	defer c.Close()
 	c.SetDeadline(time.Now().Add(time.Second))
 	if _, err := fmt.Fprint(c, "PING\r\n"); err != nil {
-		return err
+		return "", err
 	}
-	answer, err := bufio.NewReader(c).ReadString('\n')
-	if err == nil && strings.HasPrefix(answer, "-LOADING") {
-		err = errors.New(strings.TrimSpace(answer))
-	}
-	return err
+	return bufio.NewReader(c).ReadString('\n')
 }

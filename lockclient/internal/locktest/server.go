@@ -17,6 +17,7 @@ import (
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // A Server is a redis-server on a free port of loopback with nothing
@@ -31,22 +32,10 @@ type Server struct {
 	Cmd  *exec.Cmd
 }
 
-// needRedis returns the path of redis-server, or ends the test, loudly.
-func needRedis(t testing.TB) string {
-	t.Helper()
-	testenv.NeedsUnix(t, "redis-server")
-	path, err := exec.LookPath("redis-server")
-	if err != nil {
-		testenv.Unavailable(t, "redis", "no redis-server on the PATH: install redis to run this test")
-	}
-	return path
-}
-
 // StartRedis starts one with the given extra arguments.
 func StartRedis(t testing.TB, args ...string) *Server {
 	t.Helper()
 	s := &Server{T: t, Dir: t.TempDir(), Args: args}
-	needRedis(t)
 	for attempt := 0; ; attempt++ {
 		s.Addr = FreeAddr(t, slices.Contains(args, "--cluster-enabled"))
 		if err := s.Start(); err == nil {
@@ -88,33 +77,20 @@ func (s *Server) Start() error {
 	if s.Raw != nil {
 		args = s.Raw
 	}
-	s.Cmd = exec.Command(needRedis(s.T), args...)
+	s.Cmd = exec.Command(testredis.Binary(s.T), args...)
 	if err := s.Cmd.Start(); err != nil {
 		return err
 	}
 	deadline := time.Now().Add(10 * time.Second)
 	for time.Now().Before(deadline) {
-		if s.answers() {
-			return nil
+		if _, err := testredis.Ping("tcp", s.Addr); err == nil {
+			return nil // even after the reply LOADING: a test needs a server in that state
 		}
 		time.Sleep(5 * time.Millisecond) // a process of its own: there is nothing to wait on
 	}
 	log, _ := os.ReadFile(filepath.Join(s.Dir, "log"))
 	s.Kill()
 	return fmt.Errorf("redis-server at %s did not come up: %s", s.Addr, log)
-}
-
-// answers reports whether it says anything at all to a ping.
-func (s *Server) answers() bool {
-	conn, err := net.DialTimeout("tcp", s.Addr, time.Second)
-	if err != nil {
-		return false
-	}
-	defer conn.Close()
-	conn.SetDeadline(time.Now().Add(time.Second))
-	fmt.Fprint(conn, "PING\r\n")
-	n, err := conn.Read(make([]byte, 100))
-	return err == nil && n > 0
 }
 
 // Kill ends the process at once, as kill -9 does; start brings it back, empty.
