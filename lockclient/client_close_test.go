@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -100,4 +102,40 @@ func closeUnderPing(t *testing.T, redisAddr string, dial func(ctx context.Contex
 	if len(log.lines) > 0 {
 		t.Errorf("go-redis logged %q, want nothing", log.lines)
 	}
+}
+
+// A slowError stalls the goroutine that formats it, as the scheduler of a busy host might.
+type slowError struct{}
+
+func (slowError) Error() string {
+	time.Sleep(100 * time.Millisecond)
+	return "slow"
+}
+
+// A program closes its client as soon as it sees a loss, while the goroutine that found the loss is
+// still at work. Close must wait until the event is delivered and the lock is gone from Redis.
+func TestCloseWaitsUntilALossIsReported(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		var got []lockclient.EventType
+		c := w.Client("a", func(cfg *lockclient.Config) {
+			cfg.OnEvent = func(e lockclient.Event) {
+				if e.Name == "demo" {
+					got = append(got, e.Type)
+				}
+			}
+		})
+		l := locktest.Hold(t, c, "demo")
+		var losing sync.WaitGroup
+		defer losing.Wait()
+		losing.Go(func() { l.Lose(slowError{}) })
+		<-l.Lost()
+		synctest.Wait()
+		c.Close()
+		if want := []lockclient.EventType{lockclient.LockAcquired, lockclient.LockLost}; !slices.Equal(got, want) {
+			t.Errorf("events after Close = %v, want %v", got, want)
+		}
+		if w.Admin().Exists(t.Context(), "peer:{demo}").Val() != 0 {
+			t.Error("the lost lock is still in Redis after Close, want it released")
+		}
+	})
 }

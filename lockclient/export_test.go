@@ -16,3 +16,6 @@ func (l *Lock) Oversleep() {
 
 // SetLookup sets the resolver to use with c.Dial.
 func (c *Config) SetLookup(f func(context.Context, string) ([]netip.Addr, error)) { c.lookup = f }
+
+// Lose marks l as lost for reason, as its timer does when the lease expires.
+func (l *Lock) Lose(reason error) { l.markLost(reason, true) }

@@ -163,6 +163,7 @@ func (l *Lock) end(err error) bool {
 	l.client.renewer.Remove(&l.timer)
 	if lost, ok := errors.AsType[*LostError](err); ok {
 		l.lostAt = time.Now()
+		l.client.counters.countLost(lost.Reason) // before the holder can see the loss
 		if errors.Is(lost.Reason, ErrExpired) {
 			lost.RenewErr = l.leaseState.RenewErr
 		}
@@ -182,8 +183,12 @@ func (l *Lock) end(err error) bool {
 // releases the lock in the background in case Redis still has it. A Resumable lock is never
 // released that way, because another client may be about to resume it.
 func (l *Lock) markLost(reason error, releaseInRedis bool) {
+	// The holder may close the client as soon as l has ended. Close must then wait for the rest.
+	if tasks := &l.client.store.tasks; tasks.Begin() {
+		defer tasks.End()
+	}
 	if lost := (&LostError{Name: l.req.name, Fence: l.fence, Reason: reason}); l.end(lost) {
-		l.reportLoss(lost)
+		l.sendLossEvent(lost)
 		if releaseInRedis && !l.req.resumable() {
 			l.client.store.withdrawRequest(&l.req.Request, l.currentAtLeast())
 		}
@@ -197,9 +202,13 @@ func (l *Lock) handleReportedLoss(reason error) {
 	l.markLost(reason, false)
 }
 
-// reportLoss counts a loss, and sends its event.
+// reportLoss counts a loss that Release has found, and sends its event.
 func (l *Lock) reportLoss(lost *LostError) {
 	l.client.counters.countLost(lost.Reason)
+	l.sendLossEvent(lost)
+}
+
+func (l *Lock) sendLossEvent(lost *LostError) {
 	e := l.event(LockLost, lost.Reason)
 	if lost.RenewErr != nil {
 		e.Detail = lost.RenewErr.Error()
