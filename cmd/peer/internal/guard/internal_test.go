@@ -186,3 +186,22 @@ func TestKillStopsTheCommandWithoutTheGuardsHelp(t *testing.T) {
 		t.Error("the command was not killed")
 	}
 }
+
+func TestSearchDoesNotDelayKILLAtTheDeadline(t *testing.T) {
+	command := exec.Command("sleep", "30")
+	command.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if err := command.Start(); err != nil {
+		t.Fatal(err)
+	}
+	s := supervisor{job: job{command.Process.Pid, command.Process.Pid}}
+	s.searchUntilDeadline(func() { t.Error("a search began after the deadline") })
+
+	// The search lasts until the command has ended. A stall of this test may use up a short lease.
+	for lease := time.Millisecond; command.ProcessState == nil; lease *= 2 {
+		s.deadline = clock() + int64(lease)
+		s.searchUntilDeadline(func() { _ = command.Wait() })
+	}
+	if got := command.ProcessState.String(); got != "signal: killed" {
+		t.Errorf("the command ended with %q, want it killed during the search", got)
+	}
+}

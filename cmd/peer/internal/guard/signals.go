@@ -135,54 +135,19 @@ func (s *supervisor) sendDelayed() {
 			delete(s.delayed, sig)
 			if sig == syscall.SIGTERM {
 				s.lastTermAt = s.unitSignalAt[sig]
+				s.groupsBeforeTerm = nil
 			}
 		case clock() < at+int64(wait):
 		case sig == syscall.SIGTERM && (s.stopping || s.cleaningUp):
 			s.terminate(false)
+		case sig == syscall.SIGTERM:
+			delete(s.delayed, sig)
+			s.forwardTerm()
 		default:
 			delete(s.delayed, sig)
 			s.signalCommand(sig)
 		}
 	}
-}
-
-// terminate sends TERM to all processes that must be stopped, unless they have just got one. If
-// mayWait is true and systemd may send TERM to the whole unit, it only queues TERM for sendDelayed.
-func (s *supervisor) terminate(mayWait bool) {
-	defer s.signalCommand(syscall.SIGCONT) // a stopped process would not handle TERM
-	if mayWait && s.detectsUnitSignals() {
-		s.delaySignal(syscall.SIGTERM)
-		return
-	}
-	delete(s.delayed, syscall.SIGTERM)
-	if s.holderIsUnitMain {
-		flushSignals()
-	}
-	s.drainOwnSignals()
-	now := clock()
-	if s.unitReceived(syscall.SIGTERM, now) {
-		return
-	}
-	if s.lastTermAt == 0 || now-s.lastTermAt > int64(s.cmd.Grace) {
-		if s.cleaningUp && s.groupsAreRunning() {
-			s.sendReport(report{Kind: reportCleanup})
-		}
-		s.signalCommand(syscall.SIGTERM)
-	}
-	s.signalEach(s.leftoversForTerm(), syscall.SIGTERM)
-}
-
-// groupsAreRunning reports whether the command's groups have a process that is not already dying, as
-// it is if a script has killed its helper just before exiting. It never scans /proc.
-func (s *supervisor) groupsAreRunning() bool {
-	if s.signalGroups(0) != nil {
-		return false
-	}
-	all, ok := listedDescendants()
-	if !ok {
-		return true
-	}
-	return slices.ContainsFunc(all, func(p process) bool { return !p.dying && s.ownsGroup(p.group) })
 }
 
 // signalCommand sends sig to the command's group.

@@ -79,6 +79,7 @@ type supervisor struct {
 	unitSignalAt     map[syscall.Signal]int64 // when the whole unit last got each signal
 	delayed          map[syscall.Signal]int64 // when each signal was held back as a possible duplicate
 	lastTermAt       int64                    // when the command's group last got TERM
+	groupsBeforeTerm map[int]bool             // the process groups before that TERM, if it was forwarded; nil if unknown
 
 	stopping    bool  // TERM has been sent, or is delayed
 	graceful    bool  // the stop is a graceful one (StopWithin), and the lock is still held
@@ -374,7 +375,8 @@ func (s *supervisor) onlyDaemonsLeft() bool {
 // stop sends TERM once, and schedules KILL for the earliest of kill, the deadline, and the end
 // of the grace period.
 func (s *supervisor) stop(kill int64) {
-	at := min(kill, s.deadline, clock()+int64(s.cmd.Grace))
+	s.deadline = min(s.deadline, kill)
+	at := min(s.deadline, clock()+int64(s.cmd.Grace))
 	if s.stopping {
 		s.killAt = min(s.killAt, at)
 		s.escalateStop()

@@ -1,0 +1,96 @@
+//go:build unix
+
+package guard
+
+import (
+	"slices"
+	"syscall"
+	"time"
+)
+
+// terminate sends TERM to all processes that must be stopped, unless they have just got one. If
+// mayWait is true and systemd may send TERM to the whole unit, it only queues TERM for sendDelayed.
+//
+// It lists the processes before it signals any. A later search would also find what the command
+// starts in response to TERM, such as `timeout 5 cleanup`. A process that leaves the command's group
+// between the search and the signal gets only KILL.
+func (s *supervisor) terminate(mayWait bool) {
+	defer s.signalCommand(syscall.SIGCONT) // a stopped process would not handle TERM
+	if mayWait && s.detectsUnitSignals() {
+		s.delaySignal(syscall.SIGTERM)
+		return
+	}
+	delete(s.delayed, syscall.SIGTERM)
+	if s.holderIsUnitMain {
+		flushSignals()
+	}
+	s.drainOwnSignals()
+	now := clock()
+	if s.unitReceived(syscall.SIGTERM, now) {
+		return
+	}
+	var others []process
+	s.searchUntilDeadline(func() { others = s.leftoversForTerm() })
+	groupHasTerm := s.lastTermAt != 0 && now-s.lastTermAt <= int64(s.cmd.Grace)
+	if groupHasTerm {
+		s.signalEach(slices.DeleteFunc(others, s.isCleanup), syscall.SIGTERM)
+		return
+	}
+	if s.cleaningUp && s.groupsAreRunning() {
+		s.sendReport(report{Kind: reportCleanup})
+	}
+	s.groupsBeforeTerm = nil
+	s.signalCommand(syscall.SIGTERM)
+	s.signalEach(others, syscall.SIGTERM)
+}
+
+// forwardTerm sends the holder's TERM to the command's group. The other groups get theirs when the
+// command exits, which a wrapper such as `sh -c` does while its child is still cleaning up. So
+// forwardTerm first records which groups exist.
+func (s *supervisor) forwardTerm() {
+	s.groupsBeforeTerm = nil
+	s.searchUntilDeadline(func() {
+		all, ok := listedDescendants()
+		if !ok {
+			return
+		}
+		s.groupsBeforeTerm = make(map[int]bool)
+		for _, p := range all {
+			s.groupsBeforeTerm[p.group] = true
+		}
+	})
+	s.signalCommand(syscall.SIGTERM)
+}
+
+// isCleanup reports whether p is in a group that was created after a forwarded TERM, and may
+// therefore finish. Nothing may once the lock is lost.
+func (s *supervisor) isCleanup(p process) bool {
+	lockLost := s.stopping && !s.graceful
+	return !lockLost && s.groupsBeforeTerm != nil && !s.groupsBeforeTerm[p.group]
+}
+
+// searchUntilDeadline runs a search for processes without letting it delay KILL. It skips the search
+// if the deadline has passed, and kills the command's groups on time if the search outlasts it.
+func (s *supervisor) searchUntilDeadline(search func()) {
+	remaining := time.Duration(s.deadline - clock())
+	if remaining <= 0 {
+		return
+	}
+	command := s.job
+	kill := time.AfterFunc(remaining, func() { _ = command.signalGroups(syscall.SIGKILL) })
+	defer kill.Stop()
+	search()
+}
+
+// groupsAreRunning reports whether the command's groups have a process that is not already dying, as
+// it is if a script has killed its helper just before exiting. It never scans /proc.
+func (s *supervisor) groupsAreRunning() bool {
+	if s.signalGroups(0) != nil {
+		return false
+	}
+	all, ok := listedDescendants()
+	if !ok {
+		return true
+	}
+	return slices.ContainsFunc(all, func(p process) bool { return !p.dying && s.ownsGroup(p.group) })
+}
