@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"testing"
 
 	"github.com/peerhq/peer/testcluster"
@@ -22,7 +23,7 @@ func TestReleasesBuild(t *testing.T) {
 		for _, pkg := range publicPackages(t, source) {
 			releasedAPI(t, apidiff, source, pkg)
 		}
-		hasOldHistory := r.Name == "v0.5.0" || r.Name == "v0.6.0" || r.Name == "v0.7.0"
+		hasOldHistory := slices.Contains([]string{"v0.5.0", "v0.6.0", "v0.7.0", "v0.9.0"}, r.Name)
 		testsOldHistory := hasOldHistory && slow.FullEnabled()
 		testsOldCandidates := r.Name == "v0.3.0"
 		if r == testcluster.LastRelease() || testsOldHistory || testsOldCandidates {

@@ -88,7 +88,9 @@ POST /v1/history/nightly {"lease":"LEASE","outcome":"yielded","stop_cause":"sign
 POST /v1/services/shop/hold {"port":84}
 POST /v1/services/shop/hold {"port":84,"weight":-1}
 POST /v1/services/shop/release {"lease":"wrong"}
-POST /v1/locks/typo {"ttl":60000}`
+POST /v1/locks/typo {"ttl":60000}
+POST /v1/locks/stubborn {"ttl_ms":60000}
+POST /v1/history/stubborn {"lease":"LEASE","outcome":"exited","exit_code":137,"forced_stop":"killed"}`
 
 // shardRequests are sent after requests, while the agent's host owns both shards of mail.
 const shardRequests = `GET /v1/shards

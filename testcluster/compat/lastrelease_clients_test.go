@@ -66,7 +66,16 @@ var clientTests = []struct {
 		),
 	},
 	{"report_test.go", nil, inBothLanguages("TestRecipeReportsEachInstanceOfAHostSeparately", "TestAllInstancesAreOfferedIfAllFail")},
-	{"period_test.go", nil, inBothLanguages("TestPeriodicRecipeRunsOnceAcrossARedisRestart")},
+	{
+		"period_test.go",
+		nil,
+		inBothLanguages(
+			"TestPeriodicRecipeRunsOnceAcrossARedisRestart",
+			"TestPeriodicRecipeLogsARedisOutageAndContinues",
+			"TestSchedulerRecipeStopsWhenItsLockIsLost",
+			"TestSchedulerRecipeResumesAfterARedisOutage",
+		),
+	},
 	{
 		"restart_test.go",
 		nil,

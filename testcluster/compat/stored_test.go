@@ -61,6 +61,10 @@ func recordDataDir(t *testing.T, p peer, release string) {
 	}) {
 		t.Fatal("members.json does not name the other member")
 	}
+	// Version 4 (v0.10.0) names the host, which only the tests of cluster/internal/datadir read.
+	if !strings.Contains(readFile(t, filepath.Join(dir, "data", "members.json")), `"host"`) {
+		t.Fatal("members.json does not name its host: record on a machine that has a machine id")
+	}
 	a.kill()
 	copyFiles(t, dir, filepath.Join(release, "agent"))
 }
@@ -263,7 +267,7 @@ func recordRuns(t *testing.T, p peer, a *agent, env []string) {
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "kept", "--", "true")
 	hung := at(a.await(`POST /v1/locks/hung {"ttl_ms":300000}`).json, "lease")
 	a.ask(fmt.Sprintf(`POST /v1/history/hung {"lease":%q,"outcome":"yielded","stop_cause":"hung"}`, hung))
-	// In version 4 (after v0.9.0), a run can have a forced stop.
+	// In version 4 (v0.10.0), a run can have a forced stop.
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "background", "--", "sh", "-c", "sleep 600 &")
 	lease := at(a.await(`POST /v1/locks/mail%2F0 {"ttl_ms":300000}`).json, "lease")
 	a.await(fmt.Sprintf(`POST /v1/history/mail%%2F0 {"lease":%q,"kind":"shard","age_ms":2000,"lasted_ms":1500,"outcome":"yielded","reason":"é \"drained\""}`, lease))

@@ -85,6 +85,19 @@ func TestFormatReadsVersion3(t *testing.T) {
 	}
 }
 
+// v0.10.0 is the first release that stores its host. A clone of that host must still be recognized.
+func TestFormatReadsTheHostOfV0100(t *testing.T) {
+	data, err := os.ReadFile("../../../testcluster/compat/testdata/v0.10.0/agent/data/members.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	c, _, err := decode(data)
+	clone := Host{Name: "clone", Machine: "another"}
+	if err != nil || c.Host.Name != "a" || !c.Host.Differs(clone) {
+		t.Errorf("decode() has the host %+v, %v, want the name a and a machine", c.Host, err)
+	}
+}
+
 // In a file from a newer version, unknown fields and an unparsable peer are skipped. The rest is
 // loaded.
 func TestFormatReadsANewerVersion(t *testing.T) {
