@@ -4,10 +4,12 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -146,6 +148,63 @@ func TestPlannedDNSSwitchKeepsOneHolder(t *testing.T) {
 	})
 }
 
+// A switch is followed by a restart, which must not give either server its old role back.
+func TestPlannedSwitchSavesTheNewRoles(t *testing.T) {
+	slow.Full(t)
+	forEachSwitch(t, func(t *testing.T, old, next *locktest.Server, script string) {
+		if output := wantSwitch(t, old, script); strings.Contains(output, "Warning") {
+			t.Errorf("the script printed %q, want no warning", output)
+		}
+		crashAndRestart(t, next)
+		crashAndRestart(t, old)
+		wantRoles(t, next, old)
+	})
+}
+
+// Root can write to a read-only file, so the test replaces each redis.conf with a directory.
+func TestPlannedSwitchWarnsIfARoleCannotBeSaved(t *testing.T) {
+	slow.Full(t)
+	forEachSwitch(t, func(t *testing.T, old, next *locktest.Server, script string) {
+		for _, s := range []*locktest.Server{old, next} {
+			if err := errors.Join(os.Remove(s.Raw[0]), os.Mkdir(s.Raw[0], 0o700)); err != nil {
+				t.Fatal(err)
+			}
+		}
+		unsaved := []string{"this server"}
+		if strings.HasSuffix(t.Name(), "/DNS") { // otherwise, Sentinel is in charge of the new primary
+			unsaved = append(unsaved, next.Addr)
+		}
+		output := wantSwitch(t, old, script)
+		for _, server := range unsaved {
+			if want := "Warning: " + server + " has not saved its new role"; !strings.Contains(output, want) {
+				t.Errorf("the script printed %q, want %q", output, want)
+			}
+		}
+		wantRoles(t, next, old)
+	})
+}
+
+// forEachSwitch runs test for each script that changes a role which redis.conf stores. A Cluster
+// saves its roles in a file of its own.
+func forEachSwitch(t *testing.T, test func(t *testing.T, old, next *locktest.Server, script string)) {
+	for _, name := range []string{"Sentinel", "DNS"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			old := startFromFile(t)
+			old.Need("6.2")
+			next := startFromFile(t, "replicaof 127.0.0.1 "+portOf(old))
+			old.Await("state=online", "INFO", "replication")
+			script := replicaScript(t, dnsSteps, next)
+			if name == "Sentinel" {
+				p := &failoverSet{t: t, primary: old, replica: next, sentinel: startSentinel(t, old)}
+				p.awaitInSync()
+				script = sentinelScript(t, p.sentinel)
+			}
+			test(t, old, next, script)
+		})
+	}
+}
+
 func portOf(s *locktest.Server) string {
 	_, port, _ := net.SplitHostPort(s.Addr)
 	return port
@@ -171,12 +230,13 @@ func replicaScript(t *testing.T, block int, replica *locktest.Server) string {
 	return strings.NewReplacer("REPLICA-IP", "127.0.0.1", "6379", portOf(replica)).Replace(script)
 }
 
-func wantSwitch(t *testing.T, primary *locktest.Server, script string) {
+func wantSwitch(t *testing.T, primary *locktest.Server, script string) (output string) {
 	t.Helper()
 	output, ok := paste(t, primary, script)
 	if !ok || !strings.HasSuffix(output, "Switched\n") {
 		t.Fatalf("the script printed %q (success: %v), want Switched", output, ok)
 	}
+	return output
 }
 
 func wantRoles(t *testing.T, primary, replica *locktest.Server) {
