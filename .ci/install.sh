@@ -66,7 +66,8 @@ install_programs() {
 		/usr/share/doc/python3-pip:python3-pip /usr/share/doc/python3-setuptools:python3-setuptools \
 		/usr/share/doc/python3-wheel:python3-wheel gunicorn:gunicorn uvicorn:uvicorn uwsgi-core:uwsgi-core \
 		/usr/share/doc/uwsgi-plugin-python3:uwsgi-plugin-python3 /usr/share/doc/python3-gevent:python3-gevent \
-		/usr/share/doc/python3-flask:python3-flask
+		/usr/share/doc/python3-flask:python3-flask /usr/share/doc/python3-celery:python3-celery \
+		/usr/share/doc/python3-redis:python3-redis
 	from_conda peer-ci traefik valkey-server consul actionlint
 	[ -x "$cache/peer-ci-prometheus/bin/prometheus" ] ||
 		timeout 600 micromamba create -yq -p "$cache/peer-ci-prometheus" -c conda-forge prometheus >/dev/null

@@ -208,7 +208,12 @@ func TestStopTimeoutSetsHowLongCommandHasToExit(t *testing.T) {
 
 func TestElectRejectsInvalidStopFlags(t *testing.T) {
 	t.Parallel()
-	for flag, want := range map[string]string{"--stop-timeout=0": "want 10ms or more", "--on-hup=reload": "want stop, forward or restart"} {
+	for flag, want := range map[string]string{
+		"--stop-timeout=0":      "want 10ms or more",
+		"--on-hup=reload":       "want stop, forward or restart",
+		"--stop-signal=KILL":    "want one of TERM, INT, QUIT, HUP, USR1, USR2, WINCH",
+		"--stop-signal=sigquit": "needs --stop-timeout",
+	} {
 		if p := peerElect(t, nil, flag, "x", "--", "true"); p.run() != exit.Usage || !p.stderrContains(want)() {
 			t.Errorf("%s: exit status %d, want 64 and the reason: %s", flag, p.code(), &p.errOut)
 		}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/peerhq/peer/agent/api"
@@ -23,6 +24,9 @@ const maxShards = 256
 
 // minFailoverAfter is the shortest --failover-after: it leaves time for three probes.
 const minFailoverAfter = 3 * healthcheck.MinInterval
+
+// stopSignals are the values of --stop-signal.
+var stopSignals = []string{"TERM", "INT", "QUIT", "HUP", "USR1", "USR2", "WINCH"}
 
 func electCommand() *cmdline.Command {
 	return &cmdline.Command{
@@ -47,6 +51,8 @@ environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K
 		Examples: `
 			# one scheduler among all hosts; in a handover it has 30s to stop, instead of 5s
 			peer elect --restart --stop-timeout 30s scheduler -- /usr/local/bin/scheduler
+			# a worker whose child processes must finish their jobs
+			peer elect --restart --stop-timeout 5m --stop-signal TERM queue -- celery -A app worker
 			# show the leader and the standbys
 			peer locks -o wide scheduler
 			# DNS and peer next point to the leader
@@ -96,6 +102,11 @@ environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K
 				Usage: "how long COMMAND has to exit before it is killed in a planned stop, such as a drain or handover; may exceed --ttl (default: --grace, but unlimited if you send TERM to a leader's peer elect)",
 			},
 			cmdline.Flag{
+				Name: "stop-signal", NotEmpty: true, Complete: cmdline.FixedCompleter(stopSignals...),
+				Usage: "in a planned stop, send `SIGNAL` only to COMMAND's main process, so that its children can finish; " +
+					"even TERM differs from the default, which sends TERM to all processes; needs --stop-timeout (see peer help leaders)",
+			},
+			cmdline.Flag{
 				Name: "on-hup", NotEmpty: true, Complete: cmdline.FixedCompleter("stop", "forward", "restart"),
 				Usage: "the `ACTION` to take on SIGHUP: stop, forward (pass the signal to COMMAND) or restart (restart COMMAND without releasing the lock)",
 			},
@@ -117,6 +128,7 @@ func runElect(inv *invocation) error {
 	opts.PrefixOutput = inv.Bool("prefix-output")
 	opts.OnHUP = runner.HUPAction(inv.Flag("on-hup"))
 	job.StopTimeout = inv.Duration("stop-timeout")
+	job.StopSignal = strings.TrimPrefix(strings.ToUpper(inv.Flag("stop-signal")), "SIG")
 	opts.ReadyAtStart = inv.Bool("ready-at-start")
 	port := inv.Int("port")
 	lastPort := port + max(opts.Shards, 1) - 1
@@ -128,6 +140,10 @@ func runElect(inv *invocation) error {
 		return exit.Usagef("--slots does not go with --shards or --service, which have one owner each: for several instances use --shards alone")
 	case inv.IsSet("stop-timeout") && job.StopTimeout < minGrace:
 		return exit.Usagef("--stop-timeout %v: want %v or more", job.StopTimeout, minGrace)
+	case inv.IsSet("stop-signal") && !slices.Contains(stopSignals, job.StopSignal):
+		return exit.Usagef("--stop-signal %q: want one of %s", inv.Flag("stop-signal"), strings.Join(stopSignals, ", "))
+	case inv.IsSet("stop-signal") && !inv.IsSet("stop-timeout"):
+		return exit.Usagef("--stop-signal needs --stop-timeout, in case COMMAND ignores the signal: set it to more than COMMAND's longest job")
 	case !slices.Contains([]runner.HUPAction{"", runner.HUPStop, runner.HUPForward, runner.HUPRestart}, opts.OnHUP):
 		return exit.Usagef("--on-hup %q: want stop, forward or restart", opts.OnHUP)
 	case opts.Priority < 0:

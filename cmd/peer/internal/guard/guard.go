@@ -101,9 +101,14 @@ type Result struct {
 	Code    int            // the exit code, or 128 + Signal
 	Signal  syscall.Signal // the signal that ended the command, or 0
 	Stopped bool           // the guard stopped it, by Stop or because of the deadline
-	Planned bool           // the guard stopped it gracefully by StopWithin, with the lock held
+	Planned bool           // the guard stopped it gracefully by StopAsPlanned, with the lock held
 	Killed  bool           // the command or a leftover process survived TERM and got KILL
 	Defied  bool           // KILL failed with EPERM, because the command ran as another user
+
+	// MainSignal is PlannedStop.MainSignal if the guard has sent it, and otherwise 0. Widened is true
+	// if TERM to all processes followed it.
+	MainSignal syscall.Signal
+	Widened    bool
 
 	// CleanedUp is true if the command ended by itself, and the guard sent TERM to processes that it
 	// had left running.
@@ -157,14 +162,25 @@ func (g *Guard) Signal(s syscall.Signal) { g.send(order{Kind: orderSignal, Signa
 // whichever is earlier. It does not wait.
 func (g *Guard) Stop(kill time.Time) { g.send(order{Kind: orderStop, Kill: toBootClock(kill)}) }
 
-// StopWithin begins a planned stop, a graceful shutdown during which the lock stays held: TERM now,
-// and KILL after timeout. Extend is still needed, and Stop or the deadline may bring KILL forward.
-// It does not wait.
-//
-// Set signalled if a signal to this process caused the stop. The sender, such as systemd, may
-// signal the command too, so the guard then tries to avoid a second TERM.
-func (g *Guard) StopWithin(timeout time.Duration, signalled bool) {
-	g.send(order{Kind: orderGracefulStop, Kill: toBootClock(time.Now().Add(min(timeout, maxStopTimeout))), Signalled: signalled})
+// A PlannedStop describes a graceful shutdown, during which the lock stays held.
+type PlannedStop struct {
+	Timeout time.Duration // the time until KILL
+
+	// MainSignal, if set, replaces TERM and goes only to the command's main process. The other
+	// processes get TERM once that has exited. All get TERM after Stop, after a PlannedStop without a
+	// MainSignal, and if this process dies.
+	MainSignal syscall.Signal
+
+	// Signalled is true if a signal to this process caused the stop. The sender, such as systemd, may
+	// signal the command too, so the guard then tries to avoid a second signal.
+	Signalled bool
+}
+
+// StopAsPlanned begins a planned stop, and does not wait for it. Extend is still needed, and Stop or
+// the deadline may bring KILL forward.
+func (g *Guard) StopAsPlanned(p PlannedStop) {
+	kill := time.Now().Add(min(p.Timeout, maxStopTimeout))
+	g.send(order{Kind: orderGracefulStop, Kill: toBootClock(kill), Signal: int(p.MainSignal), Signalled: p.Signalled})
 }
 
 // maxStopTimeout keeps the time of KILL from overflowing.
@@ -262,6 +278,10 @@ func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 			res.Stopped = true
 		case reportGracefulStop:
 			res.Planned = true
+		case reportMainSignalled:
+			res.MainSignal = syscall.Signal(r.Signal)
+		case reportWidened:
+			res.Widened = true
 		case reportKilled:
 			res.Killed = true
 		case reportCleanup:

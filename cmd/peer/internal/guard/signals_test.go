@@ -49,7 +49,7 @@ func TestStopDeliversExactlyOneTERM(t *testing.T) {
 		until grep -q got $DIR/out; do sleep 0.01; done 2>/dev/null; sleep 0.4; sleep 0.01; exit 0`
 	mainProcess := fmt.Sprint("SYSTEMD_EXEC_PID=", os.Getpid())
 	const wrapped = "INVOCATION_ID=1"
-	planned := func(g *guard.Guard) { g.StopWithin(time.Hour, true) }
+	planned := func(g *guard.Guard) { g.StopAsPlanned(guard.PlannedStop{Timeout: time.Hour, Signalled: true}) }
 	passed := func(g *guard.Guard) { g.Signal(syscall.SIGTERM) }
 	twice := func(g *guard.Guard) { // both signals reach the guard together, even if this test stalls
 		pid := parentOf(t, g.PID())

@@ -82,13 +82,16 @@ type supervisor struct {
 	groupsBeforeTerm map[int]bool             // the process groups before that TERM, if it was forwarded; nil if unknown
 
 	stopping    bool  // TERM has been sent, or is delayed
-	graceful    bool  // the stop is a graceful one (StopWithin), and the lock is still held
+	graceful    bool  // the stop is a graceful one (StopAsPlanned), and the lock is still held
 	killed      bool  // KILL was delivered to at least one process
 	killDenied  bool  // KILL was not permitted
 	deniedSince int64 // when KILL first failed with EPERM, or 0
 	killAt      int64 // when KILL follows, while stopping or cleaning up
 	cleaningUp  bool  // the command has ended, but others in its session have not
 	stopDaemons bool  // stop daemons too
+
+	mainSignal    syscall.Signal // what the main process alone gets instead of TERM, or 0 once all must get TERM
+	mainSignalled bool           // it has got mainSignal, and the other processes have got nothing
 }
 
 // childStatus is a result of wait4.
@@ -277,7 +280,7 @@ func (s *supervisor) handleOrder(o order) {
 	case orderStop:
 		s.stop(o.Kill)
 	case orderGracefulStop:
-		s.stopGracefully(o.Kill, o.Signalled)
+		s.stopGracefully(o.Kill, syscall.Signal(o.Signal), o.Signalled)
 	case orderSignal:
 		s.forwardSignal(syscall.Signal(o.Signal))
 	}
@@ -352,6 +355,7 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 	s.sendReport(r)
 	s.killWitness()
 	if s.stopping {
+		s.widenStop()
 		return
 	}
 	s.cleaningUp = true
@@ -389,13 +393,18 @@ func (s *supervisor) stop(kill int64) {
 	s.terminate(false)
 }
 
-// stopGracefully begins a graceful stop: it sends TERM once, and KILL follows at kill, or earlier if
-// the lease runs out. signalled is true if a signal to the holder caused the stop. A stop that is
-// already in progress keeps its schedule: a command that is stopping may well fail its health
-// check, which orders another stop.
-func (s *supervisor) stopGracefully(kill int64, signalled bool) {
+// stopGracefully begins a graceful stop (see PlannedStop): it signals once, and KILL follows at kill,
+// or earlier if the lease runs out. A stop that is already in progress keeps its schedule: a command
+// that is stopping may well fail its health check, which orders another stop.
+func (s *supervisor) stopGracefully(kill int64, mainSignal syscall.Signal, signalled bool) {
 	if s.stopping {
+		if mainSignal == 0 {
+			s.widenStop()
+		}
 		return
+	}
+	if !s.commandExited {
+		s.mainSignal = mainSignal
 	}
 	s.stopping = true
 	s.graceful = true
@@ -406,13 +415,14 @@ func (s *supervisor) stopGracefully(kill int64, signalled bool) {
 }
 
 // escalateStop turns a graceful stop into a stop for a lost lock: it reports that to the holder, and
-// sends TERM now if it was still held back.
+// sends TERM now if it was still held back, or if only the main process was signalled.
 func (s *supervisor) escalateStop() {
 	if !s.graceful {
 		return
 	}
 	s.graceful = false
 	s.sendReport(report{Kind: reportStopping})
+	s.widenStop()
 	if _, held := s.delayed[syscall.SIGTERM]; held {
 		s.terminate(false)
 	}

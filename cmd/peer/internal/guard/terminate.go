@@ -10,6 +10,7 @@ import (
 
 // terminate sends TERM to all processes that must be stopped, unless they have just got one. If
 // mayWait is true and systemd may send TERM to the whole unit, it only queues TERM for sendDelayed.
+// While mainSignal is set, it sends only that.
 //
 // It lists the processes before it signals any. A later search would also find what the command
 // starts in response to TERM, such as `timeout 5 cleanup`. A process that leaves the command's group
@@ -29,6 +30,10 @@ func (s *supervisor) terminate(mayWait bool) {
 	if s.unitReceived(syscall.SIGTERM, now) {
 		return
 	}
+	if s.mainSignal != 0 {
+		s.signalMain()
+		return
+	}
 	var others []process
 	s.searchUntilDeadline(func() { others = s.leftoversForTerm() })
 	groupHasTerm := s.lastTermAt != 0 && now-s.lastTermAt <= int64(s.cmd.Grace)
@@ -42,6 +47,25 @@ func (s *supervisor) terminate(mayWait bool) {
 	s.groupsBeforeTerm = nil
 	s.signalCommand(syscall.SIGTERM)
 	s.signalEach(others, syscall.SIGTERM)
+}
+
+// signalMain asks the command's main process to stop, and leaves its children to it.
+func (s *supervisor) signalMain() {
+	s.mainSignalled = true
+	s.sendReport(report{Kind: reportMainSignalled, Signal: int(s.mainSignal)})
+	_ = syscall.Kill(s.pid, s.mainSignal)
+}
+
+// widenStop ends the main process's chance to stop its own children, and sends TERM to all processes
+// if it had been asked to. After the deadline, KILL comes directly instead.
+func (s *supervisor) widenStop() {
+	termIsOwed := s.mainSignalled
+	s.mainSignal = 0
+	s.mainSignalled = false
+	if termIsOwed && clock() < s.deadline {
+		s.sendReport(report{Kind: reportWidened})
+		s.terminate(false)
+	}
 }
 
 // forwardTerm sends the holder's TERM to the command's group. The other groups get theirs when the

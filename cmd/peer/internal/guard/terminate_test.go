@@ -4,12 +4,15 @@ package guard_test
 
 import (
 	"os"
+	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // cleaningWorker handles TERM with a cleanup in a new process group, and writes its exit status to
@@ -29,7 +32,7 @@ func TestTERMSparesTheCleanupThatItTriggers(t *testing.T) {
 		script string
 		stop   func(*guard.Guard)
 	}{
-		"a planned stop":             {cleaningWorker, func(g *guard.Guard) { g.StopWithin(time.Minute, false) }},
+		"a planned stop":             {cleaningWorker, func(g *guard.Guard) { g.StopAsPlanned(guard.PlannedStop{Timeout: time.Minute}) }},
 		"a lost lock":                {cleaningWorker, func(g *guard.Guard) { g.Stop(time.Time{}) }},
 		"the command's exit":         {wrapped + "trap exit USR1; echo >$D/trap; wait", func(g *guard.Guard) { _ = syscall.Kill(g.PID(), syscall.SIGUSR1) }},
 		"a TERM that ends a wrapper": {wrapped + "trap 'sleep 0.1; exit' TERM; echo >$D/trap; wait", func(g *guard.Guard) { g.Signal(syscall.SIGTERM) }},
@@ -55,6 +58,68 @@ func TestTERMSparesTheCleanupThatItTriggers(t *testing.T) {
 			}
 			if status, _ := os.ReadFile(dir + "/status"); string(status) != "0\n" {
 				t.Errorf("the cleanup's exit status = %q, want 0", status)
+			}
+		})
+	}
+}
+
+// parentAndChildren logs the signals that reach its main process and its two children, one of which
+// is in another session. The children exit on TERM, and the main process when $D/exit exists.
+const parentAndChildren = `exec 2>/dev/null
+	child='trap "echo child TERM >>$D/log; exit" TERM; trap "echo child USR1 >>$D/log" USR1
+		echo >>$D/ready; while :; do sleep 0.01; done'
+	sh -c "$child" & setsid sh -c "$child" &
+	trap 'echo main USR1 >>$D/log' USR1; trap 'echo main TERM >>$D/log' TERM
+	echo >>$D/ready; until test -e $D/exit; do sleep 0.01; done`
+
+func TestMainSignalSparesChildrenUntilTheStopIsWidened(t *testing.T) {
+	t.Parallel()
+	const children, all = "child TERM\nchild TERM\n", "child TERM\nchild TERM\nmain TERM\n"
+	stop := guard.PlannedStop{Timeout: time.Hour, MainSignal: syscall.SIGUSR1}
+	for name, c := range map[string]struct {
+		then func(*guard.Guard) // nil lets the main process exit
+		log  string             // after the first line, sorted
+		want guard.Result
+	}{
+		"the main process exits": {nil, children, guard.Result{Widened: true}},
+		"the lock is lost":       {func(g *guard.Guard) { g.Stop(time.Time{}) }, all, guard.Result{Widened: true, Stopped: true}},
+		"the command hangs": {
+			func(g *guard.Guard) { g.StopAsPlanned(guard.PlannedStop{Timeout: time.Nanosecond}) }, all, guard.Result{Widened: true},
+		},
+		"the lease expires after a second request to stop": {
+			func(g *guard.Guard) {
+				g.StopAsPlanned(stop)
+				g.Extend(deadlines(time.Second, time.Second))
+				<-g.Done()
+			},
+			"", guard.Result{Code: 137, Signal: syscall.SIGKILL, Stopped: true, Killed: true},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g, dir := startWithoutTimeouts(t, parentAndChildren, true)
+			await(t, dir+"/ready", "\n\n\n")
+			g.StopAsPlanned(stop)
+			await(t, dir+"/log", "main USR1\n")
+			later := func() string {
+				log, _ := os.ReadFile(dir + "/log")
+				lines := slices.Collect(strings.Lines(string(log)))
+				return strings.Join(slices.Sorted(slices.Values(lines[1:])), "")
+			}
+			if c.then != nil {
+				c.then(g)
+				testenv.Eventually(t, "the signals have arrived", func() bool { return later() == c.log })
+			}
+			if err := os.WriteFile(dir+"/exit", nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			c.want.Planned = true
+			c.want.MainSignal = syscall.SIGUSR1
+			if r := result(t, g); r != c.want {
+				t.Errorf("Result = %+v, want %+v", r, c.want)
+			}
+			if got := later(); got != c.log {
+				t.Errorf("signals after the first = %q, want %q", got, c.log)
 			}
 		})
 	}

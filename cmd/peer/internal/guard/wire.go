@@ -33,7 +33,7 @@ const (
 	orderDeadline     = "deadline" // Term and Kill are the new deadlines
 	orderSignal       = "signal"   // send Signal to the command's group
 	orderStop         = "stop"     // send TERM now, and KILL at Kill
-	orderGracefulStop = "planned"  // graceful stop: TERM now, KILL at Kill or when the lease ends
+	orderGracefulStop = "planned"  // graceful stop: TERM now (or Signal to the main process), KILL at Kill or when the lease ends
 	orderDismiss      = "dismiss"  // exit: the holder has released or lost the lock
 )
 
@@ -66,17 +66,19 @@ type report struct {
 }
 
 const (
-	reportStarting     = "starting"  // the command may run from now on
-	reportStarted      = "started"   // the command runs as PID in Group
-	reportFailed       = "failed"    // the command could not be started; with Code, Text and Errno
-	reportSuspended    = "suspended" // the terminal stopped the command by Signal
-	reportStopping     = "stopping"  // the guard has begun to stop the command
-	reportGracefulStop = "planned"   // the guard has begun a graceful stop (orderGracefulStop)
-	reportKilled       = "killed"    // KILL was sent to the command or a leftover process
-	reportCleanup      = "cleanup"   // TERM was sent to processes that the command left running when it ended
-	reportKillDenied   = "defied"    // the command runs as another user and could not be killed
-	reportEnded        = "ended"     // the command has ended with Code, or by Signal
-	reportGone         = "gone"      // nothing of the command is left; the guard waits for orderDismiss
+	reportStarting      = "starting"  // the command may run from now on
+	reportStarted       = "started"   // the command runs as PID in Group
+	reportFailed        = "failed"    // the command could not be started; with Code, Text and Errno
+	reportSuspended     = "suspended" // the terminal stopped the command by Signal
+	reportStopping      = "stopping"  // the guard has begun to stop the command
+	reportGracefulStop  = "planned"   // the guard has begun a graceful stop (orderGracefulStop)
+	reportMainSignalled = "main"      // only the command's main process has got Signal
+	reportWidened       = "widened"   // after reportMainSignalled, TERM was sent to all processes
+	reportKilled        = "killed"    // KILL was sent to the command or a leftover process
+	reportCleanup       = "cleanup"   // TERM was sent to processes that the command left running when it ended
+	reportKillDenied    = "defied"    // the command runs as another user and could not be killed
+	reportEnded         = "ended"     // the command has ended with Code, or by Signal
+	reportGone          = "gone"      // nothing of the command is left; the guard waits for orderDismiss
 )
 
 // readMessage returns the next order or report. It clears the line, which may contain secrets.

@@ -90,7 +90,7 @@ type guarded interface {
 	Extend(lockclient.Deadlines)
 	Signal(syscall.Signal)
 	Stop(kill time.Time)
-	StopWithin(timeout time.Duration, signalled bool)
+	StopAsPlanned(guard.PlannedStop)
 	Kill()
 	Exited() <-chan struct{}
 	Done() <-chan struct{}

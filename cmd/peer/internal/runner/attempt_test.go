@@ -124,18 +124,24 @@ func (g stageGuard) Start(cfg guard.Config) (guarded, error) {
 	return g, nil
 }
 
-func (stageGuard) Prepare(guard.Config)                 {}
-func (stageGuard) Close()                               {}
-func (stageGuard) Suspended() <-chan syscall.Signal     { return nil }
-func (g stageGuard) Extend(lockclient.Deadlines)        { g.s.note("extend") }
-func (g stageGuard) Signal(s syscall.Signal)            { g.s.note("signal", int(s)) }
-func (g stageGuard) Stop(kill time.Time)                { g.s.note("stop within", time.Until(kill)) }
-func (g stageGuard) StopWithin(d time.Duration, _ bool) { g.s.note("planned stop within", d) }
-func (g stageGuard) Kill()                              { g.s.note("kill") }
-func (g stageGuard) Exited() <-chan struct{}            { return g.s.done }
-func (g stageGuard) Done() <-chan struct{}              { return g.s.done }
-func (g stageGuard) Result() (guard.Result, error)      { return g.s.result, nil }
-func (g stageGuard) Dismiss()                           { g.s.note("dismiss") }
+func (stageGuard) Prepare(guard.Config)             {}
+func (stageGuard) Close()                           {}
+func (stageGuard) Suspended() <-chan syscall.Signal { return nil }
+func (g stageGuard) Extend(lockclient.Deadlines)    { g.s.note("extend") }
+func (g stageGuard) Signal(s syscall.Signal)        { g.s.note("signal", int(s)) }
+func (g stageGuard) Stop(kill time.Time)            { g.s.note("stop within", time.Until(kill)) }
+func (g stageGuard) Kill()                          { g.s.note("kill") }
+func (g stageGuard) Exited() <-chan struct{}        { return g.s.done }
+func (g stageGuard) Done() <-chan struct{}          { return g.s.done }
+func (g stageGuard) Result() (guard.Result, error)  { return g.s.result, nil }
+func (g stageGuard) Dismiss()                       { g.s.note("dismiss") }
+
+func (g stageGuard) StopAsPlanned(p guard.PlannedStop) {
+	if p.MainSignal != 0 {
+		g.s.note("signal", int(p.MainSignal), "to the main process")
+	}
+	g.s.note("planned stop within", p.Timeout)
+}
 
 // For each way that a run can end, TestAttemptReportsExitStatusAndHistoryForEachOutcome checks the sequence of calls to the guard and the lock,
 // the exit status and the history entry.
@@ -143,6 +149,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 	planned := guard.Result{Planned: true}
 	for name, tt := range map[string]struct {
 		role   role
+		signal string // --stop-signal
 		play   func(s *stage, stop context.CancelCauseFunc)
 		steps  string
 		code   int
@@ -204,8 +211,25 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			},
 			steps: "planned stop within 1m0s, dismiss", code: exit.Failed, report: "leader yielded 0 it is restarted",
 		},
-		"a hang gets only the grace": {
-			role: roleLeader,
+		"a yield sends the stop signal": {
+			role: roleShard, signal: "QUIT",
+			play: func(s *stage, stop context.CancelCauseFunc) {
+				s.change(func() { stop(&elector.StopError{Reason: "a drain"}) })
+				s.commandEnds(planned)
+			},
+			steps: "signal 3 to the main process, planned stop within 1m0s, release, dismiss", code: exit.Failed, report: "shard yielded 0 a drain",
+		},
+		"an exit after the stop signal is not Ctrl-C": {
+			role: roleLeader, signal: "INT",
+			play: func(s *stage, _ context.CancelCauseFunc) {
+				s.change(func() { s.signals <- syscall.SIGTERM })
+				s.commandEnds(guard.Result{Code: 130, Planned: true, MainSignal: syscall.SIGINT, Foreground: true})
+			},
+			steps: "signal 2 to the main process, planned stop within 1m0s, release, dismiss",
+			code:  143, report: "leader exited 143 peer got SIGTERM, and passed it on signal",
+		},
+		"a hang gets only TERM and the grace": {
+			role: roleLeader, signal: "QUIT",
 			play: func(s *stage, stop context.CancelCauseFunc) {
 				s.change(func() { stop(&elector.StopError{Reason: "the body of a private page", Hung: true}) })
 				s.commandEnds(planned)
@@ -216,6 +240,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newStage(tt.role)
+				s.attempt.spec.StopSignal = tt.signal
 				ctx, stop := context.WithCancelCause(t.Context())
 				defer stop(nil)
 				ended := make(chan error, 1)

@@ -31,6 +31,7 @@ const yieldInterval = 40 * time.Millisecond
 // failed starts.
 func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectOptions) error {
 	sigs := catchSignals(o.OnHUP)
+	spec.unignoreStopSignal()
 	var prefixer *prefixer
 	if o.PrefixOutput {
 		prefixer = newPrefixer(spec.Out)

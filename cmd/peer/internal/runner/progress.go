@@ -12,7 +12,6 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/sdnotify"
-	"github.com/peerhq/peer/internal/elector"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -98,11 +97,11 @@ func (p progress) showCleanup(res guard.Result) {
 	if p.isShard {
 		subject = output.Cell(p.name) + ": " + subject
 	}
-	p.spec.Out.Note("%s has exited, so its background processes were stopped; end a script with `wait` to let them finish", subject)
+	p.spec.Out.Note("%s has exited, so its background processes were stopped; to let them finish, see `peer help cron`", subject)
 }
 
 // showKill tells the user if COMMAND, or a process that it has left behind, was killed.
-func (p progress) showKill(res guard.Result, stop elector.StopError) {
+func (p progress) showKill(res guard.Result, seen supervision) {
 	if !res.Killed {
 		return
 	}
@@ -113,16 +112,7 @@ func (p progress) showKill(res guard.Result, stop elector.StopError) {
 	if p.isShard {
 		subject = output.Cell(p.name) + ": " + subject
 	}
-	timeout := p.spec.Grace
-	flag := "--grace"
-	if res.Planned {
-		timeout, flag = p.spec.stopTimeout(stop)
-	}
-	if res.Stopped {
-		p.spec.Out.Note("%s was killed: it had not exited after TERM by the time the lock ended", subject)
-		return
-	}
-	p.spec.Out.Note("%s was killed: it had not ended %v after TERM; %s sets that time", subject, timeout, flag)
+	p.spec.Out.Note("%s was killed: %s", subject, p.spec.killReason(res, seen.hung))
 }
 
 // ordinal formats n as "1st", "2nd", "3rd" and so on.

@@ -13,7 +13,6 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
-	"github.com/peerhq/peer/internal/elector"
 	"github.com/peerhq/peer/internal/recorder"
 	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/lockclient"
@@ -43,8 +42,8 @@ func (c Control) got(s syscall.Signal) bool { return c.Terminating != nil && c.T
 // Run runs COMMAND under held, an acquired lock, until COMMAND ends, the lock is lost, or ctx ends.
 // It releases the lock once all processes of COMMAND are gone.
 //
-// When ctx ends, COMMAND gets SIGTERM, and SIGKILL after StopTimeout. Run then returns the cause of
-// ctx, unless the lock was lost first.
+// When ctx ends, COMMAND gets SIGTERM or StopSignal, and SIGKILL after StopTimeout. Run then returns
+// the cause of ctx, unless the lock was lost first.
 //
 // A shard of an election keeps its lock if COMMAND has ended by itself or could
 // not be started, so that the caller can start COMMAND again. Any COMMAND keeps its lock if it is
@@ -70,6 +69,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error 
 	defer run.Submit()
 	seen := a.supervise(ctx, held, deadlines, g, ctl)
 	res, gerr := g.Result()
+	res = asAfterTerm(res)
 	stoppedByContext := seen.cancelled && (res.Planned || res.Stopped)
 	var report api.RunReport
 	switch {
@@ -83,7 +83,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error 
 	report.ForcedStop = forcedStop(res, seen.forwarded)
 	run.End(report)
 	a.progress().showCleanup(res)
-	a.progress().showKill(res, stopErrorOf(context.Cause(ctx)))
+	a.progress().showKill(res, seen)
 	if stoppedByContext {
 		cause := context.Cause(ctx)
 		if !stopErrorOf(cause).Restart {
@@ -186,6 +186,6 @@ func (a *Attempt) runUnlocked(title string, ctl Control) error {
 	}
 	res, err := g.Result()
 	a.progress().showCleanup(res)
-	a.progress().showKill(res, elector.StopError{})
+	a.progress().showKill(res, supervision{})
 	return a.spec.commandError(res, err)
 }

@@ -49,6 +49,10 @@ type Spec struct {
 	// and a SIGTERM that is merely forwarded is never followed by SIGKILL.
 	StopTimeout time.Duration
 
+	// StopSignal is the name of a signal, such as "QUIT", that begins a planned stop and goes only to
+	// COMMAND's main process. It needs StopTimeout. If it is empty, all processes get SIGTERM.
+	StopSignal string
+
 	Out *output.Printer // prints messages to the user; its Name is the prefix of errors
 }
 

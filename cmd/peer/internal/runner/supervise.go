@@ -3,15 +3,13 @@
 package runner
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"syscall"
 	"time"
 
+	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/elector"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -21,6 +19,7 @@ type supervision struct {
 	pastTermDeadline bool           // the deadline for SIGTERM had already passed at the time of the loss
 	cancelled        bool           // the context ended while the lock was still held
 	forwarded        syscall.Signal // the last SIGINT or SIGTERM that was passed on to COMMAND
+	hung             bool           // the first request to stop came from --failover-after
 }
 
 // supervise waits until COMMAND and its descendants have ended. It forwards signals and renewed
@@ -33,6 +32,7 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 	done := ctx.Done()
 	var killAt time.Time // set when the lock is lost
 	var renewErr error   // the first error of the current series of failed renewals
+	stopping := false    // SIGTERM has begun a planned stop
 	for {
 		select {
 		case <-g.Done():
@@ -55,8 +55,11 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 		case <-done:
 			seen.cancelled = !seen.lost
 			done = nil
-			timeout, _ := a.spec.stopTimeout(stopErrorOf(context.Cause(ctx)))
-			g.StopWithin(timeout, ctl.got(syscall.SIGTERM))
+			hung := stopErrorOf(context.Cause(ctx)).Hung
+			seen.hung = hung && !stopping
+			stop := a.spec.plannedStop(hung)
+			stop.Signalled = ctl.got(syscall.SIGTERM)
+			g.StopAsPlanned(stop)
 		case <-lockLost:
 			seen.lost = true
 			seen.pastTermDeadline = time.Now().After(guardDeadlines.Term)
@@ -69,7 +72,8 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 				seen.forwarded = s.(syscall.Signal)
 			}
 			if s == syscall.SIGTERM && a.spec.StopTimeout > 0 {
-				g.StopWithin(a.spec.StopTimeout, true)
+				stopping = true
+				g.StopAsPlanned(guard.PlannedStop{Timeout: a.spec.StopTimeout, MainSignal: a.spec.mainSignal(), Signalled: true})
 			} else {
 				g.Signal(s.(syscall.Signal))
 			}
@@ -99,20 +103,3 @@ func (a *Attempt) pollInterval(guardDeadlines lockclient.Deadlines, lost bool) t
 // killInterval is the time between two SIGKILLs while processes of COMMAND remain. It is not
 // shorter, because each round scans all processes of the host.
 const killInterval = 250 * time.Millisecond
-
-// stopErrorOf returns the elector.StopError that err wraps, or the zero value.
-func stopErrorOf(err error) elector.StopError {
-	if stop, ok := errors.AsType[*elector.StopError](err); ok {
-		return *stop
-	}
-	return elector.StopError{}
-}
-
-// stopTimeout returns the time from SIGTERM to SIGKILL while the lock is held, and the flag that
-// sets it.
-func (s *Spec) stopTimeout(stop elector.StopError) (time.Duration, string) {
-	if stop.Hung {
-		return s.Grace, "--grace"
-	}
-	return cmp.Or(s.StopTimeout, s.Grace), "--stop-timeout"
-}
