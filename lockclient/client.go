@@ -12,8 +12,13 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// closeGrace is how long Close waits for Redis to release the locks held.
-const closeGrace = 2 * time.Second
+const (
+	// closeGrace is how long Close waits for Redis to release the locks held.
+	closeGrace = 2 * time.Second
+	// interruptGrace is how long Close then waits for the calls that it has interrupted, if one of
+	// them may hang in Config.Redis. The others need only microseconds to report their result.
+	interruptGrace = 100 * time.Millisecond
+)
 
 // A Client takes locks in one Redis. Its methods are safe for concurrent use.
 //
@@ -91,9 +96,10 @@ func (c *Client) open() (err error) {
 }
 
 // Close releases every lock held, leaves every queue and returns when the last goroutine of the
-// client has ended, after about two seconds at most. Locks that Redis does not release in that time
-// expire. Locks acquired with Resumable are not released: they stay in Redis until they expire, so
-// that another client can resume them. Close may be called more than once.
+// client has ended, after about two seconds at most. That includes waiting for a Release that
+// another goroutine has begun. Locks that Redis does not release in that time expire. Locks
+// acquired with Resumable are not released: they stay in Redis until they expire, so that another
+// client can resume them. Close may be called more than once.
 //
 // Close does not close a go-redis client that the caller has supplied as Config.Redis, and so
 // cannot interrupt a command that hangs in that client. Such a command may outlive Close, until the
@@ -137,7 +143,19 @@ func (c *Client) shutdown(grace time.Duration, end func(context.Context, *Lock))
 	c.store.tasks.Wait(ctx)
 	c.renewer.Stop()
 	c.store.Disconnect() // ends calls that still wait for an answer
-	c.store.tasks.Wait(context.Background())
+	c.awaitInterruptedCalls()
 	c.store.Wait(ctx)
 	c.events.stop()
+}
+
+// awaitInterruptedCalls waits for the tasks that are left after Disconnect. A call may be running
+// inside Config.Redis on its caller's goroutine, where Disconnect cannot interrupt it.
+func (c *Client) awaitInterruptedCalls() {
+	ctx := context.Background()
+	if c.cfg.Redis != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, interruptGrace)
+		defer cancel()
+	}
+	c.store.tasks.Wait(ctx)
 }

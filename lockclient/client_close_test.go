@@ -139,3 +139,90 @@ func TestCloseWaitsUntilALossIsReported(t *testing.T) {
 		}
 	})
 }
+
+// A program closes its client while another goroutine is releasing a lock, and the release is
+// queued behind a slow call. Close must let the release finish.
+func TestCloseWaitsForAReleaseUnderWay(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a")
+		l := locktest.Hold(t, c, "demo")
+		w.Redis.Slow(100 * time.Millisecond)
+		var calls sync.WaitGroup
+		var releaseErr error
+		calls.Go(func() { _, _ = c.Inspect(t.Context(), "other") })
+		synctest.Wait()
+		calls.Go(func() { releaseErr = l.Release(t.Context()) })
+		synctest.Wait()
+		c.Close()
+		calls.Wait()
+		if releaseErr != nil {
+			t.Errorf("Release = %v, want nil", releaseErr)
+		}
+		if w.Admin().Exists(t.Context(), "peer:{demo}").Val() != 0 {
+			t.Error("the lock is still in Redis after Close, want it released")
+		}
+	})
+}
+
+// A program closes its client while Mark is taking its test lock. Close must let Mark release it.
+func TestCloseWaitsForAMarkUnderWay(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a")
+		locktest.Must[uint64](t)(c.Mark(t.Context())) // connects, and loads the scripts
+		time.Sleep(time.Second)
+		w.Redis.Slow(100 * time.Millisecond)
+		var marking sync.WaitGroup
+		var markErr error
+		marking.Go(func() { _, markErr = c.Mark(t.Context()) })
+		synctest.Wait()
+		c.Close()
+		marking.Wait()
+		if markErr != nil {
+			t.Errorf("Mark = %v, want nil", markErr)
+		}
+		info := locktest.Must[lockclient.Info](t)(w.Client("b").Inspect(t.Context(), "peer doctor"))
+		if info.Holder != nil {
+			t.Error("the test lock is still in Redis after Close, want it released")
+		}
+	})
+}
+
+// Redis freezes while a call is under way. Close gives up after about two seconds, even if the call
+// hangs in a caller-supplied client, which ignores contexts and has a longer timeout.
+func TestCloseGivesUpOnAFrozenRedis(t *testing.T) {
+	// A call whose context cannot end runs on its caller's goroutine.
+	calls := map[string]func(*lockclient.Client, *lockclient.Lock){
+		"Release": func(_ *lockclient.Client, l *lockclient.Lock) { _ = l.Release(context.Background()) },
+		"Acquire": func(c *lockclient.Client, _ *lockclient.Lock) { _, _ = c.Acquire(context.Background(), "other") },
+		"Mark":    func(c *lockclient.Client, _ *lockclient.Lock) { _, _ = c.Mark(context.Background()) },
+	}
+	for name, call := range calls {
+		for _, supplied := range []bool{false, true} {
+			t.Run(fmt.Sprintf("%s/Config.Redis=%v", name, supplied), func(t *testing.T) {
+				locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+					c := w.Client("a", func(cfg *lockclient.Config) {
+						if supplied {
+							rdb := locktest.ProgramClient(w, new(locktest.Firewall), redis.Options{ReadTimeout: 5 * time.Second})
+							locktest.WithRedisClient(rdb)(cfg)
+						}
+					})
+					l := locktest.Hold(t, c, "demo")
+					time.Sleep(10 * time.Millisecond) // lets the client's first ping finish
+					locktest.Must[lockclient.Info](t)(c.Inspect(t.Context(), "demo"))
+					synctest.Wait()
+					w.Redis.Pause()
+					var calling sync.WaitGroup
+					calling.Go(func() { call(c, l) })
+					synctest.Wait()
+					began := time.Now()
+					c.Close()
+					if took := time.Since(began); took < 2*time.Second || took > 2100*time.Millisecond {
+						t.Errorf("Close took %v, want 2s to 2.1s", took)
+					}
+					w.Redis.Resume()
+					calling.Wait()
+				})
+			})
+		}
+	}
+}

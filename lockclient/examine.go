@@ -106,6 +106,10 @@ func (c *Client) Mark(ctx context.Context) (fence uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	if !c.store.tasks.Begin() {
+		return 0, ErrClosed
+	}
+	defer c.store.tasks.End()
 	c.requests.add(r)
 	a, _, err := c.sendAcquire(ctx, r)
 	c.requests.remove(r)

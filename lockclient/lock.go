@@ -234,6 +234,10 @@ func (l *Lock) Release(ctx context.Context) error {
 }
 
 func (l *Lock) releaseNow(ctx context.Context) error {
+	// Close cannot find l once it has ended, so it waits for this task instead.
+	if tasks := &l.client.store.tasks; tasks.Begin() {
+		defer tasks.End()
+	}
 	l.checkExpiry()
 	if !l.end(ErrReleased) {
 		return l.Err()

@@ -95,7 +95,7 @@ func (p *Pool) Close() {
 	p.mu.Lock()
 	current := p.current
 	p.mu.Unlock()
-	current.releases.Wait() // Close would cut off a release that has begun, and the lock would stay
+	current.releases.Wait()
 	_ = current.Close()
 	p.closing.Wait()
 }
