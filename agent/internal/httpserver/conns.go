@@ -147,6 +147,8 @@ type Conn struct {
 	// clientPID is the client's own process, once a request has named it. To look it up again would
 	// cost a tenth of the agent's time for a lock. Only the goroutine that serves c uses it.
 	clientPID pidPair
+	// cancelClose undoes closeAtShutdown. Only connState uses it.
+	cancelClose func() bool
 	// Guarded by limiter.mu.
 	idleElem    *list.Element // element of limiter.idle; nil while a request is being handled
 	idleSince   time.Time     // when idleElem was set
@@ -377,9 +379,28 @@ func connContext(ctx context.Context, c net.Conn) context.Context {
 
 // connState is called by net/http when the state of c changes.
 func connState(c net.Conn, state http.ConnState) {
-	if state == http.StateIdle {
-		unwrapConn(c).endRequest()
+	conn := unwrapConn(c)
+	switch state {
+	case http.StateNew:
+		conn.cancelClose = conn.closeAtShutdown()
+	case http.StateActive, http.StateClosed:
+		conn.cancelClose()
+	case http.StateIdle:
+		conn.endRequest()
 	}
+}
+
+// closeAtShutdown arranges for the new connection c to be closed when the server shuts down.
+// Otherwise net/http would wait five seconds for a TLS handshake or a first request, which it would
+// not serve anyway.
+//
+// The client still gets minIdle after connecting to send its request. Go's HTTP client reports a
+// connection that is closed before that with an error that callers cannot recognize as a restart.
+func (c *Conn) closeAtShutdown() (cancel func() bool) {
+	earliest := time.Now().Add(minIdle)
+	return context.AfterFunc(c.limiter.server.refusing, func() {
+		time.AfterFunc(time.Until(earliest), func() { c.Close() })
+	})
 }
 
 // unwrapConn returns the *Conn that c is, or that c wraps in TLS.

@@ -150,7 +150,8 @@ type Server struct {
 
 	stopping  context.Context // done when Close begins: streams and waits end
 	stop      context.CancelFunc
-	running   sync.WaitGroup // the listeners' goroutines and any started with Go
+	refusing  context.Context // done once net/http passes no more requests to the handler
+	running   sync.WaitGroup  // the listeners' goroutines and any started with Go
 	requests  requestGate
 	closeOnce sync.Once
 	closeErr  error
@@ -193,6 +194,9 @@ func Start(cfg Config, a API) (*Server, error) {
 		ConnState:      connState,
 		ErrorLog:       cfg.Logger.StandardLogger(&hclog.StandardLoggerOptions{ForceLevel: hclog.Debug}),
 	}
+	refusing, refuse := context.WithCancel(context.Background())
+	s.refusing = refusing
+	s.http.RegisterOnShutdown(refuse)
 	if cfg.TCP != nil {
 		var l net.Listener = newConnLimiter(cfg.TCP, maxOverflow, false, s)
 		if cfg.TLS != nil {
@@ -229,9 +233,9 @@ func (s *Server) serve(l net.Listener) {
 	}
 }
 
-// Close ends streams and blocking reads at once and lets other requests finish
-// until ctx is done; then it closes their connections. It returns when the last
-// request has ended, with an error that wraps ctx.Err() if connections had to be closed. Later
+// Close ends streams and blocking reads at once, and closes the connections that have no request.
+// It lets other requests finish until ctx is done; then it closes their connections. It returns when
+// the last request has ended, with an error that wraps ctx.Err() if requests had to be cut off. Later
 // calls return the same error.
 func (s *Server) Close(ctx context.Context) error {
 	s.closeOnce.Do(func() {
