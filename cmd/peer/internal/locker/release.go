@@ -30,6 +30,9 @@ var errWaitTimeout = errors.New("time is up")
 // release releases held. It tries for at most limit, and not after the lock has expired. If
 // retrying is closed by then, it also waits while the agent retries the release.
 func release(held Hold, limit time.Duration, history *recorder.Recorder, retrying <-chan struct{}) error {
+	if errors.Is(held.Err(), lockclient.ErrReleased) {
+		return lockclient.ErrReleased // a second Release would wait for the first, which may hang
+	}
 	if held.Err() != nil {
 		return held.Release(context.Background()) // sends no request
 	}

@@ -4,6 +4,7 @@ package locker
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -19,11 +20,12 @@ type unresponsiveHold struct {
 	Hold
 	expires time.Time
 	answer  <-chan struct{}
+	err     error
 }
 
 func (unresponsiveHold) Name() string { return "demo" }
 
-func (unresponsiveHold) Err() error { return nil }
+func (h unresponsiveHold) Err() error { return h.err }
 
 func (h unresponsiveHold) Deadlines(time.Duration) lockclient.Deadlines {
 	return lockclient.Deadlines{Hold: h.expires}
@@ -53,4 +55,18 @@ func TestHungRedisDelaysExitOnlyBriefly(t *testing.T) {
 			}
 		})
 	}
+}
+
+// `peer elect` releases a lock when COMMAND ends, and again when its leadership ends. If the first
+// release still hangs, the second must not wait for it.
+func TestSecondReleaseDoesNotWaitForAHungRedis(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		began := time.Now()
+		err := release(unresponsiveHold{answer: ctx.Done(), err: lockclient.ErrReleased}, ReleaseTimeout, recorder.New(), nil)
+		if took := time.Since(began); !errors.Is(err, lockclient.ErrReleased) || took != 0 {
+			t.Errorf("release = %v after %v, want ErrReleased at once", err, took)
+		}
+	})
 }
