@@ -40,8 +40,8 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	lc.Logger = logger.Named("lock")
 	lk.metrics = newLockMetrics()
 	lc.OnEvent = func(e lockclient.Event) {
-		lk.metrics.countLoss(e)
-		if !api.IsElectionLock(e.Name) {
+		if !api.IsElectionLock(e.Name) { // standbys hold those too
+			lk.metrics.countLoss(e)
 			logLoss(lc.Logger, e)
 			events.Add(feed.FromLockEvent(e, lk.cfg.Name))
 		}

@@ -15,8 +15,8 @@ import (
 )
 
 // newMetrics returns a registry with all metrics of the agent. The number of time series is
-// bounded: no label contains a member's name, and only stalled elections and the limited number of
-// summaries in the history have series of their own.
+// bounded: no label contains a member's name, and only unhealthy services, stalled elections and the
+// limited number of summaries in the history have series of their own.
 func (mon *monitor) newMetrics() *prometheus.Registry {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector{mon})
@@ -52,6 +52,7 @@ var (
 	descReclaimed      = desc("members_reclaimed", "Failed ephemeral members, or 0 if there are enough to suggest a partition.", "cluster")
 	descServices       = desc("services", "Services known in the cluster.", "cluster")
 	descDown           = desc("services_down", "Services without an instance in rotation, not counting drained services.", "cluster")
+	descServiceDown    = desc("service_down", "1 for each service that is down, unless it belongs to a stalled election.", "cluster", "name")
 	descCritical       = desc("service_critical_ratio", "Fraction of a service's instances that are critical; absent if none is.", "cluster", "name")
 	descDownStalled    = desc("services_stalled", "Services that are down and belong to a stalled election.", "cluster")
 	descShards         = desc("shards", "Shards in all elections that have candidates. An election without shards counts as one.", "cluster")
@@ -121,7 +122,11 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	view := c.membership.resolver.View()
-	gauge(descDownStalled, float64(len(s.Services.Down)-len(downWithoutStall(s, view))), s.Cluster.Label)
+	down := downWithoutStall(s, view)
+	for _, name := range down {
+		gauge(descServiceDown, 1, s.Cluster.Label, name)
+	}
+	gauge(descDownStalled, float64(len(s.Services.Down)-len(down)), s.Cluster.Label)
 	var shards, unowned, owned, conflicts int
 	for _, set := range inRedis.addElections(api.Shards{Elections: election.ShardSets(view)}).Elections {
 		shards += len(set.Shards)

@@ -19,7 +19,7 @@ import (
 )
 
 // defaultHoldExpiry is how long the instance of a crashed process stays listed, which gives an
-// alert time to fire.
+// alert time to fire. PeerServiceDegraded must wait at least two minutes less.
 const defaultHoldExpiry = 10 * time.Minute
 
 // holdState ties a Service to the connections of its processes. It is immutable. Without holders
