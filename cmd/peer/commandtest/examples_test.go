@@ -611,6 +611,11 @@ func TestExampleDashboardQueriesAllReturnData(t *testing.T) {
 		c.Redis.URL = "redis://" + r.Addr()
 		c.DNS.Addr = "127.0.0.1:0"
 	})
+	// Two panels have data only while an instance is critical and a job has failed.
+	if code, _, said := runInProcess(t, nil, "services", "register", "web", "--port", "1", "--ttl", "1h", "--addr", at.HTTPAddr()); code != 0 {
+		t.Fatal(said)
+	}
+	peerLock(t, r, "--expect=1h", "backup", "--", "false").run()
 	cfg := filepath.Join(t.TempDir(), "prometheus.yml")
 	text := fmt.Sprintf("global: {scrape_interval: 1s}\nscrape_configs: [{job_name: peer-agent, static_configs: [{targets: [%q]}]}]\n", at.HTTPAddr())
 	if err := os.WriteFile(cfg, []byte(text), 0o600); err != nil {

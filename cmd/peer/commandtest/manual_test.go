@@ -252,6 +252,12 @@ func TestManualListsTheExportedMetrics(t *testing.T) {
 			t.Errorf("an alert uses the metric %s, which the agent does not export", name)
 		}
 	}
+	for _, rule := range strings.Split(string(rules), "- alert: ")[1:] {
+		name, _, _ := strings.Cut(rule, "\n")
+		if !strings.Contains(rule, "/cmd/peer/manual/alerts.md#"+strings.ToLower(name)+"\n") {
+			t.Errorf("the alert %s has no runbook_url that leads to its section", name)
+		}
+	}
 	page, _ = manual.Page("alerts")
 	alerts := names(string(rules), `alert: (\w+)`)
 	documented = names(page, `(?m)^## (\w+)$`)

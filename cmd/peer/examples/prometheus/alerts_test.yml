@@ -39,7 +39,10 @@ tests:
         alertname: PeerMemberFailed
         exp_alerts:
           - exp_labels: {severity: warning, cluster: mixed}
-            exp_annotations: {summary: "Cluster mixed: 2 members have failed or have not come back."}
+            exp_annotations:
+              summary: "Cluster mixed: 2 members have failed or have not come back."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peermemberfailed
 
   - name: two clusters of different sizes are well
     interval: 1m
@@ -62,7 +65,10 @@ tests:
         alertname: PeerClusterSplit
         exp_alerts:
           - exp_labels: {severity: critical, cluster: east}
-            exp_annotations: {summary: "Cluster east: agents disagree on who is alive: the network may be split."}
+            exp_annotations:
+              summary: "Cluster east: agents disagree on who is alive: the network may be split."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerclustersplit
 
   - name: two halves, and a host that reaches both
     interval: 1m
@@ -75,7 +81,10 @@ tests:
         alertname: PeerClusterSplit
         exp_alerts:
           - exp_labels: {severity: critical, cluster: east}
-            exp_annotations: {summary: "Cluster east: agents disagree on who is alive: the network may be split."}
+            exp_annotations:
+              summary: "Cluster east: agents disagree on who is alive: the network may be split."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerclustersplit
 
   - name: one host loses packets
     interval: 1m
@@ -90,7 +99,10 @@ tests:
         alertname: PeerMemberSuspect
         exp_alerts:
           - exp_labels: {severity: warning, cluster: east}
-            exp_annotations: {summary: "Cluster east: 1 members are suspect, and out of rotation."}
+            exp_annotations:
+              summary: "Cluster east: 1 members are suspect, and out of rotation."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peermembersuspect
 
   - name: everything goes wrong at 10m
     interval: 1m
@@ -109,57 +121,96 @@ tests:
       - {series: 'peer_stall_seconds_total{instance="a"}', values: 0x9 30x20}
       - {series: 'peer_config_last_reload_successful{instance="a"}', values: 1x9 0x20}
     alert_rule_test:
-      - {eval_time: 10m, alertname: PeerAgentDown}
-      - eval_time: 12m
+      - {eval_time: 10m, alertname: PeerClusterDown}
+      - eval_time: 11m
+        alertname: PeerClusterDown
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: Prometheus cannot reach any agent.
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerclusterdown
+      - {eval_time: 14m, alertname: PeerAgentDown}
+      - eval_time: 15m
         alertname: PeerAgentDown
         exp_alerts:
-          - exp_labels: {severity: critical, job: peer-agent, instance: a}
-            exp_annotations: {summary: The agent on a does not answer.}
+          - exp_labels: {severity: warning, job: peer-agent, instance: a}
+            exp_annotations:
+              summary: The agent on a does not answer.
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peeragentdown
       - {eval_time: 12m, alertname: PeerMemberFailed}
       - eval_time: 16m
         alertname: PeerMemberFailed
         exp_alerts:
           - exp_labels: {severity: warning, cluster: east}
-            exp_annotations: {summary: "Cluster east: 2 members have failed or have not come back."}
+            exp_annotations:
+              summary: "Cluster east: 2 members have failed or have not come back."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peermemberfailed
       - {eval_time: 11m, alertname: PeerClusterSplit}
       - eval_time: 13m
         alertname: PeerClusterSplit
         exp_alerts:
           - exp_labels: {severity: critical, cluster: east}
-            exp_annotations: {summary: "Cluster east: agents disagree on who is alive: the network may be split."}
+            exp_annotations:
+              summary: "Cluster east: agents disagree on who is alive: the network may be split."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerclustersplit
       - eval_time: 12m
         alertname: PeerServiceDown
         exp_alerts:
           - exp_labels: {severity: critical, cluster: east}
-            exp_annotations: {summary: "Cluster east: 2 services have no healthy instance."}
+            exp_annotations:
+              summary: "Cluster east: 2 services have no healthy instance."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerservicedown
       - {eval_time: 5m, alertname: PeerShardsUnowned} # a hand-over
       - eval_time: 12m
         alertname: PeerShardsUnowned
         exp_alerts:
           - exp_labels: {severity: critical, cluster: east}
-            exp_annotations: {summary: "Cluster east: 4 shards have no working owner."}
+            exp_annotations:
+              summary: "Cluster east: 4 shards have no working owner."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peershardsunowned
           - exp_labels: {severity: critical, cluster: loop}
-            exp_annotations: {summary: "Cluster loop: 1 shards have no working owner."}
+            exp_annotations:
+              summary: "Cluster loop: 1 shards have no working owner."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peershardsunowned
       - eval_time: 12m
         alertname: PeerRedisDown
         exp_alerts:
           - exp_labels: {severity: critical, instance: a}
-            exp_annotations: {summary: "a cannot reach Redis, which stores the locks."}
+            exp_annotations:
+              summary: "a cannot use Redis, which stores the locks."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerredisdown
       - eval_time: 12m
         alertname: PeerLockLost
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: a lost a lock that it held.}
+            exp_annotations:
+              summary: a lost a lock that it held.
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerlocklost
       - eval_time: 12m
         alertname: PeerHostStalls
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: a was stalled for 30s in 15 minutes.}
+            exp_annotations:
+              summary: a was stalled for 30s in 15 minutes.
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerhoststalls
       - eval_time: 16m
         alertname: PeerReloadFailed
         exp_alerts:
           - exp_labels: {severity: warning, instance: a}
-            exp_annotations: {summary: a failed to reload its settings and is still using the old ones.}
+            exp_annotations:
+              summary: a failed to reload its settings and is still using the old ones.
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerreloadfailed
 
   - name: an election and two jobs have problems, beside a healthy weekly job
     interval: 1m
@@ -175,17 +226,26 @@ tests:
         alertname: PeerElectionDown
         exp_alerts:
           - exp_labels: {severity: critical, cluster: east, name: mail}
-            exp_annotations: {summary: "Cluster east: the election mail has stalled, so its work is not running."}
+            exp_annotations:
+              summary: "Cluster east: the election mail has stalled, so its work is not running."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerelectiondown
       - eval_time: 5m
         alertname: PeerJobFailed
         exp_alerts:
           - exp_labels: {severity: warning, cluster: east, name: backup}
-            exp_annotations: {summary: "Cluster east: the last run of the job backup has failed."}
+            exp_annotations:
+              summary: "Cluster east: the last run of the job backup has failed."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerjobfailed
       - eval_time: 5m
         alertname: PeerJobOverdue
         exp_alerts:
           - exp_labels: {severity: warning, cluster: east, name: report}
-            exp_annotations: {summary: "Cluster east: the job report has not started within its period."}
+            exp_annotations:
+              summary: "Cluster east: the job report has not started within its period."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerjoboverdue
       - {eval_time: 3h, alertname: PeerJobOverdue}
 
   - name: one leader flaps, beside one that is deployed and a job that runs anywhere
@@ -201,7 +261,10 @@ tests:
         alertname: PeerLeaderFlaps
         exp_alerts:
           - exp_labels: {severity: warning, cluster: east, name: db}
-            exp_annotations: {summary: "Cluster east: the leader of db has changed more than five times in 15 minutes."}
+            exp_annotations:
+              summary: "Cluster east: the leader of db has changed more than five times in 15 minutes."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerleaderflaps
 
   - name: one fault gives one critical alert, first a stalled election and then Redis
     interval: 1m
@@ -210,6 +273,7 @@ tests:
       - {series: 'peer_shards_stalled{cluster="east", instance="a"}', values: 1x20}
       - {series: 'peer_services_down{cluster="east", instance="a"}', values: 1x20}
       - {series: 'peer_services_stalled{cluster="east", instance="a"}', values: 1x20}
+      - {series: 'up{job="peer-agent", cluster="east", instance="a"}', values: 1x20}
       - {series: 'peer_redis_up{instance="a"}', values: 1x9 0x10}
     promql_expr_test:
       - expr: &critical count by (alertname) (ALERTS{severity="critical", alertstate="firing"})
@@ -219,18 +283,43 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="PeerRedisDown"}', value: 1}]
 
-  - name: half of a service is critical for ten minutes, and at times all of it
+  - name: a service is down in a cluster with an agent of v0.10.0, and in one that has only such agents
+    interval: 1m
+    input_series:
+      - {series: 'peer_service_down{cluster="mixed", name="web", instance="new"}', values: 1x5}
+      - {series: 'peer_services_down{cluster="mixed", instance="new"}', values: 1x5}
+      - {series: 'peer_services_down{cluster="mixed", instance="old"}', values: 1x5}
+      - {series: 'peer_services_down{cluster="old", instance="a"}', values: 2x5}
+    alert_rule_test:
+      - eval_time: 2m
+        alertname: PeerServiceDown
+        exp_alerts:
+          - exp_labels: {severity: critical, cluster: mixed, name: web}
+            exp_annotations:
+              summary: "Cluster mixed: the service web has no healthy instance."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerservicedown
+          - exp_labels: {severity: critical, cluster: old}
+            exp_annotations:
+              summary: "Cluster old: 2 services have no healthy instance."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerservicedown
+
+  - name: half of a service is critical for eight minutes, and at times all of it
     interval: 1m
     input_series:
       - {series: 'peer_service_critical_ratio{cluster="east", name="api", instance="a"}', values: 0.5x4 1 0.5x6 stale}
       - {series: 'peer_service_critical_ratio{cluster="east", name="api", instance="b"}', values: 0.5x4 1 0.5x6 stale}
     alert_rule_test:
-      - {eval_time: 9m, alertname: PeerServiceDegraded}
-      - eval_time: 10m
+      - {eval_time: 7m, alertname: PeerServiceDegraded}
+      - eval_time: 8m
         alertname: PeerServiceDegraded
         exp_alerts:
           - exp_labels: {severity: warning, cluster: east, name: api}
-            exp_annotations: {summary: "Cluster east: 50% of the instances of api are critical."}
+            exp_annotations:
+              summary: "Cluster east: 50% of the instances of api are critical."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerservicedegraded
       - {eval_time: 13m, alertname: PeerServiceDegraded}
 
   - name: rolling deployments of a large service, and of two small ones in a row
