@@ -37,7 +37,7 @@ func TestManualPagesAreListedAndFitATerminal(t *testing.T) {
 			t.Errorf("topic %s has the name of a command, which hides it", name)
 		}
 		for line := range strings.Lines(page) {
-			forCrontab := strings.HasPrefix(line, "    peer lock --wait 0 ") // a crontab line cannot be wrapped
+			forCrontab := strings.HasPrefix(line, "    peer lock --wait 0 ") || strings.HasPrefix(line, "0 * * * * ") // a crontab line cannot be wrapped
 			if len([]rune(line)) > 101 && !strings.HasPrefix(line, "|") && !forCrontab {
 				t.Errorf("%s: this line is too long for a terminal: %s", name, line)
 			}

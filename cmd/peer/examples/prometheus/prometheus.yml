@@ -10,6 +10,8 @@ scrape_configs:
       - url: http://127.0.0.1:7980/v1/sd/prometheus   # ?service=web for one of them
         refresh_interval: 15s
     relabel_configs:
+      # If the agents are registered as a service, leave them to the peer-agent job.
+      - {source_labels: [__meta_peer_service], regex: peer-metrics, action: drop}
       - {source_labels: [__meta_peer_service], target_label: service}
       - {source_labels: [__meta_peer_node], target_label: node}
       # A service says where its metrics are: meta {metrics: /stats}.
@@ -17,5 +19,5 @@ scrape_configs:
 
   - job_name: peer-agent                              # for alerts.yml and dashboard.json
     static_configs:
-      - targets: [127.0.0.1:7980]                     # and the agents of the other hosts: see README.md
-        # labels: {cluster: east}                     # if two clusters have the same name
+      - targets: [127.0.0.1:7980]                     # for the other hosts, see peer help monitoring
+        labels: {cluster: peer}                       # a different value for each cluster
