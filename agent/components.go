@@ -18,12 +18,14 @@ const consulShutdownTimeout = 250 * time.Millisecond
 // parts returns the components of an agent. They start in this order, and stop in reverse. r holds
 // the validated services and the contents of the key, token and certificate files.
 func (a *Agent) parts(r resolved) []part {
+	metricsPort := &metricsPort{endpoint: a.endpoint}
 	return []part{
 		{start: startFunc(a.log.start), stop: stopFunc(a.log.stop)},
 		{start: startFunc(a.reloader.start)},
 		// The listeners open first, so that a port in use is an error before the agent joins the
 		// cluster. The endpoint stops after the components below, so that it can tell clients that
-		// the agent is leaving.
+		// the agent is leaving. The metrics port stops last, so that its clients delay nothing else.
+		{start: metricsPort.listen, stop: metricsPort.close},
 		{start: func() error { return a.endpoint.listen(r) }, stop: a.endpoint.close},
 		{
 			start: startFunc(func() {
@@ -91,6 +93,7 @@ func (a *Agent) parts(r resolved) []part {
 				})
 			},
 		},
+		{start: metricsPort.serve},
 	}
 }
 

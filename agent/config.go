@@ -47,6 +47,7 @@ type Config struct {
 	ZoneTag     string            `yaml:"zone_tag"` // name of a tag; peers with the same value as this one are preferred; default: none
 	DNS         DNSConfig         `yaml:"dns"`
 	Consul      ConsulConfig      `yaml:"consul"`
+	Metrics     MetricsConfig     `yaml:"metrics"`
 	Log         LogConfig         `yaml:"log"`
 	Ready       ReadyConfig       `yaml:"ready"`
 	Access      AccessConfig      `yaml:"access"`
@@ -305,6 +306,7 @@ func (c Config) checkPorts() error {
 		{"http.addr", c.HTTP.Addr},
 		{"dns.addr", c.DNS.Addr},
 		{"consul.addr", c.Consul.Addr},
+		{"metrics.addr", c.Metrics.Addr},
 	}
 	var found mistakes
 	for i, l := range all {

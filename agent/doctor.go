@@ -21,7 +21,7 @@ func Diagnose(ctx context.Context, src Sources) api.Diagnosis {
 func (c Config) doctorSettings(err error) doctor.Settings {
 	s := doctor.Settings{
 		Name: c.Name, Gossip: c.cluster(resolved{}), HTTP: c.HTTP.Addr, DNS: c.DNS.Addr, Consul: c.Consul.Addr,
-		Redis: c.locks(), Err: err,
+		Metrics: c.Metrics.Addr, Redis: c.locks(), Err: err,
 	}
 	for _, w := range c.warnings {
 		if errors.Is(w.Err, config.ErrConsulDefaults) {

@@ -35,7 +35,7 @@ type endpoint struct {
 	listeners       httpserver.Config // the server's configuration, including its open listeners
 	tcpAddr, socket string            // the listening address and socket path; either may be empty
 	tls             atomic.Pointer[tls.Config]
-	server          *httpserver.Server
+	server          *httpapi.Server
 	stopMaintenance func() // set together with server
 }
 

@@ -40,7 +40,7 @@ func (c Config) WaitForNetwork(ctx context.Context) error {
 // missingAddress returns an error that names the first configured address that this host does not
 // have yet, or nil if it has them all.
 func (c Config) missingAddress(ctx context.Context) error {
-	for _, s := range [][2]string{{"http.addr", c.HTTP.Addr}, {"dns.addr", c.DNS.Addr}, {"consul.addr", c.Consul.Addr}} {
+	for _, s := range [][2]string{{"http.addr", c.HTTP.Addr}, {"dns.addr", c.DNS.Addr}, {"consul.addr", c.Consul.Addr}, {"metrics.addr", c.Metrics.Addr}} {
 		host, _, err := net.SplitHostPort(s[1])
 		if err != nil { // it is not set
 			continue

@@ -62,6 +62,7 @@ func TestWaitForNetworkBlocksUntilConfiguredAddressesExist(t *testing.T) {
 			c.DNS.Addr = "10.0.0.5:53"
 			c.DNS.Insecure = true
 		}, up, 2},
+		{"metrics.addr 10.0.0.5:7981", func(c *agent.Config) { c.Metrics.Addr = "10.0.0.5:7981" }, up, 2},
 		{"nosuch0", func(c *agent.Config) { c.Bind = `{{ GetInterfaceIP "nosuch0" }}:7946` }, patience, 3},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -206,7 +206,7 @@ func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, erro
 	}
 	r.endpoint.tls.Store(res.tls)
 	errs := []error{r.membership.cluster.SetSeeds(merged.Join)}
-	for _, h := range []*httpserver.Server{r.endpoint.server, r.consul} {
+	for _, h := range []*httpserver.Server{r.endpoint.server.Server, r.consul} {
 		if h != nil {
 			h.SetPolicy(httpserver.Policy{AllowedHosts: merged.HTTP.AllowedHosts, Token: res.token, Access: res.access})
 		}

@@ -168,6 +168,7 @@ func TestUnreadableSettingHidesNoOtherErrors(t *testing.T) {
 // It is an error to configure two listeners with the same address and port.
 func TestListenersOnTheSamePortAreRejected(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
+		{"http: {addr: '127.0.0.1:1'}\nmetrics: {addr: '0.0.0.0:1'}", "2:17: metrics.addr: 0.0.0.0:1 is taken by http.addr"},
 		{"http: {addr: '127.0.0.1:1'}\ndns: {addr: 'localhost:1'}\nconsul: {addr: '127.0.0.1:1'}", "2:13: dns.addr: localhost:1 is taken by http.addr|3:16: consul.addr: 127.0.0.1:1 is taken by http.addr"},
 		{"dns: {addr: '127.0.0.1:7946'}\nlog: {level: loud}", "1:13: dns.addr: 127.0.0.1:7946 is taken by bind|2:14: log.level"},
 		{"dns: {addr: '0.0.0.0:7980', insecure: true}", "dns.addr: 0.0.0.0:7980 is taken by http.addr"},

@@ -25,6 +25,7 @@ var synonyms = map[string]string{
 	"http.port":      "http.addr",
 	"dns.port":       "dns.addr",
 	"consul.port":    "consul.addr",
+	"metrics.port":   "metrics.addr",
 	"redis.addr":     "redis.url",
 	"redis.host":     "redis.url",
 	"redis.port":     "redis.url",

@@ -133,6 +133,11 @@ var Settings = []Setting{
 	{Path: "consul.insecure", Help: "allow the Consul API on a non-loopback address, on a network you trust", Default: "false"},
 
 	{
+		Path: "metrics.addr", Help: "serve only /metrics, /livez and /readyz at `HOST:PORT`, to anyone, without a token or TLS",
+		UnsetHelp: "none", Example: "0.0.0.0:7981", Check: hostPort(7981),
+	},
+
+	{
 		Path: "redis.url", Flag: "redis", Help: "store locks in Redis at `URL`; use PEER_REDIS_URL if it contains a password", UnsetHelp: "no locks",
 		Example: "redis://10.0.0.9:6379", Check: checkRedisURL, Overrides: overriddenByRedisURL, Redact: lockclient.RedactURL,
 	},

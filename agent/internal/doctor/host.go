@@ -38,11 +38,11 @@ const (
 
 // Settings holds the agent settings that the doctor tests.
 type Settings struct {
-	Name              string
-	Gossip            cluster.Config
-	HTTP, DNS, Consul string // addresses to listen on
-	DataDir           string
-	Redis             lockclient.Config
+	Name                       string
+	Gossip                     cluster.Config
+	HTTP, DNS, Consul, Metrics string // addresses to listen on
+	DataDir                    string
+	Redis                      lockclient.Config
 
 	Warnings []string // warnings from loading the settings
 	Notes    []string // the warnings about what may well be intended, which are no findings
@@ -145,6 +145,7 @@ func (d *diagnosis) checkPorts(ctx context.Context, settings Settings) {
 	tryListen("dns.addr", "tcp", settings.DNS)
 	tryListen("dns.addr", "udp", settings.DNS)
 	tryListen("consul.addr", "tcp", settings.Consul)
+	tryListen("metrics.addr", "tcp", settings.Metrics)
 	if allFree {
 		d.addNote("ports", "all configured ports are free")
 	}

@@ -27,9 +27,14 @@ type metricsAPI struct {
 }
 
 func (a *metricsAPI) scrape(r *request) (any, error) {
-	a.once.Do(func() { a.handler = a.newHandler(httpserver.ServerOf(r.Context())) })
-	a.handler.ServeHTTP(r.w, r.Request)
+	a.handlerFor(httpserver.ServerOf(r.Context())).ServeHTTP(r.w, r.Request)
 	return nil, nil
+}
+
+// handlerFor returns the Prometheus handler. s is the server of the API.
+func (a *metricsAPI) handlerFor(s *httpserver.Server) http.Handler {
+	a.once.Do(func() { a.handler = a.newHandler(s) })
+	return a.handler
 }
 
 // newHandler returns a Prometheus handler for the metrics of the agent, of s and of this API.

@@ -67,19 +67,23 @@ func (a statusAPI) diagnose(r *request) (any, error) {
 	return d, nil
 }
 
-func (a statusAPI) live(r *request) (any, error) {
+func (a statusAPI) live(r *request) (any, error) { return liveness(a.view).respond(r) }
+
+func (a statusAPI) ready(r *request) (any, error) { return readiness(a.view).respond(r) }
+
+func liveness(view StateReader) probeResult {
 	c := api.Check{Name: "process", Status: api.CheckPass, Text: "ok"}
-	err := a.view.Live()
+	err := view.Live()
 	if err != nil {
 		c.Status = api.CheckFail
 		c.Text = err.Error()
 	}
-	return probeResult{ok: err == nil, okText: "live", failText: "not live", checks: []api.Check{c}}.respond(r)
+	return probeResult{ok: err == nil, okText: "live", failText: "not live", checks: []api.Check{c}}
 }
 
-func (a statusAPI) ready(r *request) (any, error) {
-	ok, checks := a.view.Ready()
-	return probeResult{ok: ok, okText: "ready", failText: "not ready", checks: checks}.respond(r)
+func readiness(view StateReader) probeResult {
+	ok, checks := view.Ready()
+	return probeResult{ok: ok, okText: "ready", failText: "not ready", checks: checks}
 }
 
 // A probeResult is the outcome of /livez or /readyz. okText and failText are the last line of a
@@ -94,10 +98,7 @@ type probeResult struct {
 // check is not an API error, so the response is not a problem document.
 func (p probeResult) respond(r *request) (any, error) {
 	verbose := r.query.boolean("verbose")
-	status := http.StatusOK
-	if !p.ok {
-		status = http.StatusServiceUnavailable
-	}
+	status := p.status()
 	if r.prefers([]string{typeJSON}, "text/plain") {
 		return rawResponse{status, typeJSON, encodeJSON(api.Health{OK: p.ok, Checks: orEmpty(p.checks)})}, r.query.err
 	}
@@ -120,9 +121,19 @@ func (p probeResult) text(verbose bool) string {
 		}
 		fmt.Fprintf(&b, "[%s]%s: %s\n", mark, text.CollapseSpace(c.Name), text.CollapseSpace(c.Text))
 	}
-	verdict := p.okText
-	if !p.ok {
-		verdict = p.failText
+	return b.String() + p.verdict() + "\n"
+}
+
+func (p probeResult) verdict() string {
+	if p.ok {
+		return p.okText
 	}
-	return b.String() + verdict + "\n"
+	return p.failText
+}
+
+func (p probeResult) status() int {
+	if p.ok {
+		return http.StatusOK
+	}
+	return http.StatusServiceUnavailable
 }

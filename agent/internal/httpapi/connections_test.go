@@ -519,7 +519,7 @@ func TestCloseAbortsRequestsAtItsDeadline(t *testing.T) {
 	})
 }
 
-func serveOnly(t *testing.T, a fullAgent) (*httpserver.Server, *memListener) {
+func serveOnly(t *testing.T, a fullAgent) (*httpapi.Server, *memListener) {
 	t.Helper()
 	tcp := newMemListener()
 	s, err := httpapi.Start(httpserver.Config{TCP: tcp}, toAgent(a))

@@ -2,7 +2,7 @@ package httpapi
 
 // allRoutes is the route table without an agent behind it: tests may read it, but not call its
 // handlers.
-var allRoutes = routes(Agent{}, nil, nil)
+var allRoutes = routes(Agent{}, nil, &metricsAPI{}, nil)
 
 // RouteLevels returns the minimum access level of every route, by pattern.
 func RouteLevels() map[string]string {

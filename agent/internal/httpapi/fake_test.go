@@ -255,7 +255,7 @@ func (c addrConn) LocalAddr() net.Addr { return c.addr }
 // testServer is a Server under test, with its listeners and clients.
 type testServer struct {
 	t      testing.TB
-	server *httpserver.Server
+	server *httpapi.Server
 	tcp    *memListener
 	socket *memListener
 	http   *http.Client

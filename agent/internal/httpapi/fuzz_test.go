@@ -54,7 +54,7 @@ func FuzzRequest(f *testing.F) {
 	a := &spyAgent{fakeAgent: newFakeAgent()}
 	a.services = twoServices()
 	a.emit(api.EventJoined, "b joined")
-	var servers []*httpserver.Server
+	var servers []*httpapi.Server
 	for i, c := range callers {
 		all := toAgent(a)
 		all.Process = a

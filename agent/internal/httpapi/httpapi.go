@@ -17,8 +17,15 @@ import (
 	"github.com/peerhq/peer/agent/internal/web"
 )
 
+// A Server serves the API of an agent.
+type Server struct {
+	*httpserver.Server
+	view    StateReader
+	metrics *metricsAPI
+}
+
 // Start serves the API of agent a on cfg's listeners until the returned server is closed.
-func Start(cfg httpserver.Config, a Agent) (*httpserver.Server, error) {
+func Start(cfg httpserver.Config, a Agent) (*Server, error) {
 	pages, err := web.New()
 	if err != nil {
 		return nil, fmt.Errorf("start http endpoint: %w", err)
@@ -26,9 +33,14 @@ func Start(cfg httpserver.Config, a Agent) (*httpserver.Server, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
 	}
-	rt := newRouter(routes(a, pages, cfg.Logger), a.ConsulAddr)
-	return httpserver.Start(cfg, httpserver.API{
+	metrics := &metricsAPI{agent: a.Metrics, log: cfg.Logger}
+	rt := newRouter(routes(a, pages, metrics, cfg.Logger), a.ConsulAddr)
+	s, err := httpserver.Start(cfg, httpserver.API{
 		MetricPrefix: "peer_http", Title: "the local HTTP endpoint",
 		Route: rt.routeOf, Handler: rt, WriteError: writeProblem,
 	})
+	if err != nil {
+		return nil, err
+	}
+	return &Server{s, a.View, metrics}, nil
 }

@@ -25,8 +25,9 @@ const (
 	answerRoute = "POST /v1/events/answer"
 )
 
-// routes returns the table of all routes of the API.
-func routes(a Agent, pages *web.Pages, log hclog.Logger) []route {
+// routes returns the table of all routes of the API. It connects metrics to the handlers whose load
+// it reports.
+func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []route {
 	var (
 		cache     = &responseCache{entries: map[string]*cachedResponse{}}
 		status    = statusAPI{a.View, a.Doctor}
@@ -43,8 +44,9 @@ func routes(a Agent, pages *web.Pages, log hclog.Logger) []route {
 		keyring   = keyringAPI{a.Admin}
 		process   = processAPI{a.Process}
 		page      = newPageAPI(a, pages, locks)
-		metrics   = &metricsAPI{agent: a.Metrics, streams: events.streams, lockWaits: &locks.inFlight, log: log}
 	)
+	metrics.streams = events.streams
+	metrics.lockWaits = &locks.inFlight
 	return []route{
 		{"GET /{$}", access.Read, pageParams, page.html},
 		{"GET /page.json", access.Read, pageParams, page.data},

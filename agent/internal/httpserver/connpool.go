@@ -8,7 +8,8 @@ import (
 const (
 	// maxOverflow is how many connections each listener serves beyond the pool.
 	maxOverflow = 256
-	// maxListeners counts an agent's TCP port, its unix socket and the port of Consul's API.
+	// maxListeners counts an agent's TCP port, its unix socket and the port of Consul's API. The
+	// metrics port is left out, so that it does not shrink the pool of every agent that has none.
 	maxListeners = 3
 
 	minPooledConns = 64

@@ -118,7 +118,7 @@ func (s *Server) authorize(w http.ResponseWriter, r *http.Request, l access.Leve
 	var err error
 	if c.IsUnixSocket() {
 		err = s.checkSocketHost(r)
-	} else {
+	} else if !s.cfg.Public {
 		err = cmp.Or(s.checkHost(r), s.checkOrigin(r))
 		needsToken := len(p.token) > 0 && l != access.Probe
 		if err == nil && needsToken && !validToken {

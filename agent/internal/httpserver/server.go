@@ -1,11 +1,12 @@
-// Package httpserver is the HTTP server for both the agent's own API and its Consul-compatible
-// API. It provides listeners, limits and authentication; the routes come from an API value.
+// Package httpserver is the HTTP server for the agent's own API, its Consul-compatible API and its
+// metrics port. It provides listeners, limits and authentication; the routes come from an API value.
 //
 // The server guarantees that a handler runs only for a caller who has the access level of its
 // route, with that caller in the context (access.CallerOf) and the size-limited body in memory;
 // that a web page of another origin can neither read nor write; and that a stalled client is
 // disconnected and cannot keep a health probe from connecting. A caller's access level follows
-// from the user that the kernel reports for the unix socket, or from the token.
+// from the user that the kernel reports for the unix socket, or from the token. A server with
+// Config.Public makes no promise about origins.
 //
 // Goroutines: one per listener, net/http's for each connection, and any started with Server.Go.
 // Close waits for all of them.
@@ -63,6 +64,10 @@ type Config struct {
 	// TCPOnly means that this API cannot have a unix socket, so error messages do not suggest
 	// one.
 	TCPOnly bool
+	// Public serves TCP to anyone, under any host name and from any origin. Leave Policy, Conns and
+	// Limits unset: each connection serves one request, at most maxOverflow are open, and reaching
+	// that limit is not reported.
+	Public bool
 	// TLS enables HTTPS on the TCP listener. Default: plain HTTP.
 	TLS *tls.Config
 	// Addr is the TCP listen address as written in the setting http.addr. Requests may use its host
@@ -167,6 +172,10 @@ func Start(cfg Config, a API) (*Server, error) {
 	}
 	if cfg.Logger == nil {
 		cfg.Logger = hclog.NewNullLogger()
+	}
+	if cfg.Public {
+		cfg.Conns = access.NewPool(0)
+		cfg.Limits = access.NewLimitLog(hclog.NewNullLogger())
 	}
 	if cfg.Conns == nil {
 		cfg.Conns = NewConnPool()

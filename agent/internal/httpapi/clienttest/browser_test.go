@@ -186,7 +186,7 @@ func waitFor(t *testing.T, ctx context.Context, what, script string) {
 }
 
 // serveReal starts a real HTTP server for the fake agent on a loopback port.
-func serveReal(t *testing.T, a *fakeAgent) (*httpserver.Server, string) {
+func serveReal(t *testing.T, a *fakeAgent) (*httpapi.Server, string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

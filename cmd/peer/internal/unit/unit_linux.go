@@ -133,7 +133,7 @@ func (p properties) portProblems(c agent.Config, firstUnprivileged int) (problem
 	if granted && strings.Contains(p["CapabilityBoundingSet"], capability) {
 		return nil
 	}
-	for _, addr := range []string{c.Bind, c.HTTP.Addr, c.DNS.Addr, c.Consul.Addr} {
+	for _, addr := range []string{c.Bind, c.HTTP.Addr, c.DNS.Addr, c.Consul.Addr, c.Metrics.Addr} {
 		_, text, _ := net.SplitHostPort(addr)
 		if port, _ := strconv.Atoi(text); port > 0 && port < firstUnprivileged {
 			problems = append(problems, "the unit may not listen on "+addr+": "+sandbox.LowPortHint)

@@ -1,0 +1,150 @@
+package agent_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
+)
+
+// startWithMetricsPort starts an agent with metrics.addr, and returns the port's address too.
+func startWithMetricsPort(t *testing.T, edit func(*agent.Config)) (a *agent.Agent, addr string) {
+	t.Helper()
+	a = start(t, func(c *agent.Config) {
+		c.Metrics.Addr = "localhost:0"
+		c.Seams.Listen = func(_ context.Context, network, at string) (net.Listener, error) {
+			if at != c.Metrics.Addr {
+				return net.Listen(network, at)
+			}
+			l, err := net.Listen(network, "127.0.0.1:0")
+			if err == nil {
+				addr = l.Addr().String()
+			}
+			return l, err
+		}
+		if edit != nil {
+			edit(c)
+		}
+	})
+	return a, addr
+}
+
+// askPort sends a request such as "GET /metrics" to addr, and follows no redirect. header has
+// alternating names and values.
+func askPort(t *testing.T, addr, request string, header ...string) (resp *http.Response, body string) {
+	t.Helper()
+	method, path, _ := strings.Cut(request, " ")
+	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+addr+path, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for pair := range slices.Chunk(header, 2) {
+		req.Header.Set(pair[0], pair[1])
+	}
+	req.Host = req.Header.Get("Host")
+	transport := &http.Transport{}
+	defer transport.CloseIdleConnections()
+	resp, err = transport.RoundTrip(req)
+	if err != nil {
+		t.Fatalf("%s: %v", request, err)
+	}
+	defer resp.Body.Close()
+	raw, err := io.ReadAll(resp.Body)
+	if err != nil {
+		t.Fatalf("%s: %v", request, err)
+	}
+	return resp, string(raw)
+}
+
+func TestMetricsPortServesOnlyMetricsAndProbes(t *testing.T) {
+	t.Parallel()
+	const token = "0123456789abcdef0123456789abcdef"
+	tokenFile := filepath.Join(t.TempDir(), "token")
+	if err := os.WriteFile(tokenFile, []byte(token), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	a, addr := startWithMetricsPort(t, func(c *agent.Config) { c.HTTP.TokenFile = tokenFile })
+
+	if resp, _ := askPort(t, a.HTTPAddr(), "GET /metrics"); resp.StatusCode != http.StatusUnauthorized {
+		t.Errorf("the local endpoint's /metrics without the token = %s, want 401", resp.Status)
+	}
+	resp, body := askPort(t, addr, "GET /metrics", "Host", "a.example.net")
+	for _, want := range []string{"\npeer_members{", "\npeer_http_streams 0", `peer_http_requests_total{code="401",route="GET /metrics"} 1`} {
+		if !strings.Contains(body, want) {
+			t.Errorf("GET /metrics = %s without %q:\n%s", resp.Status, want, body)
+		}
+	}
+	if socket := resp.Header.Get(api.SocketHeader); socket != "" {
+		t.Errorf("the response names the socket %s, want no such header", socket)
+	}
+	for request, want := range map[string]int{
+		"GET /livez": 200, "HEAD /readyz": 200,
+		"GET /": 404, "GET /page.json": 404, "GET /v1/status": 404, "GET /v1/config": 404, "GET /openapi.json": 404,
+		"GET /debug/pprof/": 404, "GET /metrics/": 404, "GET /metrics/../v1/status": 404,
+		"POST /metrics": 405, "POST /v1/leave": 405,
+	} {
+		resp, body := askPort(t, addr, request, "Authorization", "Bearer "+token, "Content-Type", "application/json")
+		if resp.StatusCode != want {
+			t.Errorf("%s with the token = %s %q, want %d", request, resp.Status, body, want)
+		}
+	}
+}
+
+func TestMetricsPortProbesReturnOnlyTheirVerdict(t *testing.T) {
+	t.Parallel()
+	_, ready := startWithMetricsPort(t, nil)
+	_, notReady := startWithMetricsPort(t, func(c *agent.Config) {
+		c.Redis.URL = "unix://" + filepath.ToSlash(filepath.Join("/", "no", "such.sock"))
+		c.Ready.RequireRedis = true
+	})
+	for _, tt := range []struct{ addr, path, want string }{
+		{ready, "/readyz", "200 ready\n"},
+		{notReady, "/readyz", "503 not ready\n"},
+		{notReady, "/livez", "200 live\n"},
+	} {
+		for _, query := range []string{"", "?verbose", "?verbose=maybe", "?other=1"} {
+			for _, accept := range []string{"*/*", "application/json"} {
+				resp, body := askPort(t, tt.addr, "GET "+tt.path+query, "Accept", accept)
+				if got := fmt.Sprint(resp.StatusCode, " ", body); got != tt.want {
+					t.Errorf("GET %s%s, accepting %s = %q, want %q", tt.path, query, accept, got, tt.want)
+				}
+			}
+		}
+	}
+}
+
+func TestTakenMetricsPortIsReportedByStartAndDoctor(t *testing.T) {
+	t.Parallel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close()
+	cfg := agent.DefaultConfig()
+	cfg.Name = "a"
+	cfg.Bind = "127.0.0.1:0"
+	cfg.HTTP.Addr = "127.0.0.1:0"
+	cfg.Metrics.Addr = l.Addr().String()
+	a, err := agent.Start(cfg)
+	if err == nil {
+		a.Kill()
+	}
+	if want := "Config.Metrics.Addr: " + cfg.Metrics.Addr + " is in use"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("Start = %v, want an error containing %q", err, want)
+	}
+	d := agent.Diagnose(t.Context(), agent.Sources{Environ: []string{
+		"PEER_BIND=127.0.0.1:0", "PEER_HTTP_ADDR=127.0.0.1:0", "PEER_METRICS_ADDR=" + cfg.Metrics.Addr,
+	}})
+	if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Code == "port" && strings.HasPrefix(f.Text, "metrics.addr: ") }) {
+		t.Errorf(`findings = %+v, want a "port" finding for metrics.addr`, d.Findings)
+	}
+}
