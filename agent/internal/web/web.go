@@ -70,10 +70,10 @@ func New() (*Pages, error) {
 		ext := path.Ext(name)
 		full := strings.TrimSuffix(base, ext) + "." + hex.EncodeToString(sum[:6]) + ext
 		p.assets[full] = Asset{Type: assetTypes[ext], Body: body}
-		hashed[base] = AssetPrefix + full
+		hashed[base] = relative(AssetPrefix + full)
 	}
 	p.page, err = template.New("page.html").
-		Funcs(template.FuncMap{"asset": func(name string) (string, error) {
+		Funcs(template.FuncMap{"relative": relative, "asset": func(name string) (string, error) {
 			if u, ok := hashed[name]; ok {
 				return u, nil
 			}
@@ -84,6 +84,15 @@ func New() (*Pages, error) {
 		return nil, fmt.Errorf("parse page: %w", err)
 	}
 	return p, nil
+}
+
+// relative turns a path on the agent into a URL relative to the page, which is always at the agent's
+// root. The page thus also works under a proxy's path, such as /ops/peer/. page.js does the same.
+func relative(link string) string {
+	if link == "" {
+		return ""
+	}
+	return "." + link
 }
 
 // Render writes v as HTML.

@@ -96,7 +96,7 @@ func renderAll(t testing.TB, s string) []string {
 	return out
 }
 
-var ownLink = regexp.MustCompile(`^(#|/$|/[^/\\])`)
+var ownLink = regexp.MustCompile(`^(#|\./$|\./[^/\\])`)
 
 // htmlStructure lists a document's elements and attribute names. Untrusted text must never change
 // them.

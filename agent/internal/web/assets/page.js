@@ -2,8 +2,8 @@
 // untrusted text from other members: it is only ever assigned as text or as an attribute's
 // value, never parsed as markup.
 
-const eventsURL = "/v1/events";
-const viewURL = "/page.json";
+const eventsURL = "./v1/events";
+const viewURL = "./page.json";
 const minRefreshInterval = 250; // minimum ms between two refreshes triggered by events
 const idleRefreshInterval = 2000; // ms between refreshes without events, so that ages and leases advance
 const staleAfter = 6000; // ms without a refresh after which the page is marked as stale
@@ -21,14 +21,17 @@ function setText(el, value) {
 
 // setAttr sets an attribute, or removes it for false, null and "". An href is set only if it
 // starts like one of the agent's own paths, so an untrusted name cannot turn it into an external
-// link.
+// link. It is made relative, because a proxy may serve the page under a path of its own.
 function setAttr(el, name, value) {
   if (value === false || value == null || value === "") {
     if (el.hasAttribute(name)) el.removeAttribute(name);
     return;
   }
-  const text = value === true ? "" : String(value);
-  if (name === "href" && !/^\/($|\?|#|v1\/)/.test(text)) return;
+  let text = value === true ? "" : String(value);
+  if (name === "href") {
+    if (!/^\/($|\?|#|v1\/)/.test(text)) return;
+    text = `.${text}`;
+  }
   if (el.getAttribute(name) !== text) el.setAttribute(name, text);
 }
 
