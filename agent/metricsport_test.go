@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/peerhq/peer/agent"
@@ -147,4 +148,64 @@ func TestTakenMetricsPortIsReportedByStartAndDoctor(t *testing.T) {
 	if !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Code == "port" && strings.HasPrefix(f.Text, "metrics.addr: ") }) {
 		t.Errorf(`findings = %+v, want a "port" finding for metrics.addr`, d.Findings)
 	}
+}
+
+func TestMetricsPortClientsDoNotUseTheLocalConnections(t *testing.T) {
+	t.Parallel()
+	const limit, extra = 256, 20
+	a, addr := startWithMetricsPort(t, nil)
+	var idle []net.Conn
+	for range limit + extra {
+		c, err := net.Dial("tcp", addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer c.Close()
+		idle = append(idle, c)
+	}
+	if resp, _ := askPort(t, addr, "GET /metrics"); resp.StatusCode != http.StatusOK {
+		t.Errorf("a scrape among idle connections = %s, want 200", resp.Status)
+	}
+	if refusal, _ := io.ReadAll(idle[0]); !strings.HasPrefix(string(refusal), "HTTP/1.1 503 ") {
+		t.Errorf("the oldest idle connection got %q, want a 503 that makes room for the others", refusal)
+	}
+	resp, body := askPort(t, a.HTTPAddr(), "GET /metrics")
+	if resp.Close {
+		t.Error("the local endpoint closes its connection after one request, want it to stay in the pool")
+	}
+	for _, want := range []string{"\npeer_http_connections 1\n", "\npeer_limit_reached_total{limit=\"connections\"} 0\n"} {
+		if !strings.Contains(body, want) {
+			t.Errorf("the local endpoint's metrics lack %q:\n%s", want, body)
+		}
+	}
+}
+
+func TestStopClosesTheMetricsPort(t *testing.T) {
+	t.Parallel()
+	var port *closeRecorder
+	a := start(t, func(c *agent.Config) {
+		c.HTTP.Addr = "localhost:0"
+		c.Metrics.Addr = "127.0.0.1:0"
+		c.Seams.Listen = func(_ context.Context, network, addr string) (net.Listener, error) {
+			l, err := net.Listen(network, addr)
+			if addr != c.Metrics.Addr || err != nil {
+				return l, err
+			}
+			port = &closeRecorder{Listener: l}
+			return port, nil
+		}
+	})
+	if err := a.Stop(t.Context()); err != nil || !port.closed.Load() {
+		t.Errorf("Stop = %v, port closed = %v; want nil and true", err, port.closed.Load())
+	}
+}
+
+type closeRecorder struct {
+	net.Listener
+	closed atomic.Bool
+}
+
+func (l *closeRecorder) Close() error {
+	l.closed.Store(true)
+	return l.Listener.Close()
 }

@@ -40,6 +40,14 @@ func TestPathsBlockedByTheSandboxAreReported(t *testing.T) {
 	}
 }
 
+func TestPrivilegedMetricsPortIsReported(t *testing.T) {
+	c := agent.DefaultConfig()
+	c.Metrics.Addr = "0.0.0.0:81"
+	if got := packaged(t, "").portProblems(c, 1024); len(got) != 1 {
+		t.Errorf("portProblems = %q, want one for %s", got, c.Metrics.Addr)
+	}
+}
+
 func TestPrivilegedPortNeedsTwoUnitSettings(t *testing.T) {
 	const ambient, bounding = "AmbientCapabilities=cap_net_bind_service\n", "CapabilityBoundingSet=cap_net_bind_service\n"
 	c := agent.DefaultConfig()
