@@ -81,7 +81,8 @@ func (e copiedError) warning(aside string) api.Warning {
 	return api.Warning{
 		Code: "services_copied",
 		Text: fmt.Sprintf("the data dir was copied from %s, so its services, tags and drains are ignored and kept in %s", e.original, aside),
-		Fix:  "nothing to do on a new host; if the disk was moved here, see `peer help outages`",
+		Fix: fmt.Sprintf("nothing to do on a new host; if this is the same host under a new name, and no other host is called %s, "+
+			"set \"name: %[1]s\" and restart the agent to get them back (see `peer help outages`)", e.original),
 	}
 }
 

@@ -95,3 +95,27 @@ func TestOnlyAKnownCloneReportsItsServicesAsCopied(t *testing.T) {
 		r.Close()
 	}
 }
+
+// A host that was renamed after its network cards changed looks like a clone.
+func TestNoteAboutCopiedServicesSaysHowToGetThemBack(t *testing.T) {
+	cfg := Config{Node: "db-old", machineFingerprint: "m", DataDir: "/data", FS: newDisk(), Dial: refuseDial, Logger: hclog.NewNullLogger()}
+	r := Open(cfg)
+	mustRegister(t, r, ttlService("web", time.Minute))
+	r.Close()
+
+	cfg.Node = "db-new"
+	cfg.machineFingerprint = "n"
+	r = Open(cfg)
+	const want = `no other host is called db-old, set "name: db-old"`
+	if got := r.Warnings(); len(got) != 1 || !strings.Contains(got[0].Fix, want) {
+		t.Errorf("warnings = %v, want one whose fix contains %q", got, want)
+	}
+	r.Close()
+
+	cfg.Node = "db-old"
+	r = Open(cfg)
+	defer r.Close()
+	if _, ok := r.Service("web"); !ok {
+		t.Error("web is missing after the host got its old name back, want it restored")
+	}
+}
