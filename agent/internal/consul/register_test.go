@@ -208,3 +208,25 @@ func FuzzRegister(f *testing.F) {
 }
 
 func noDial(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+
+func TestMaskedURLDoesNotReplaceTheRealOne(t *testing.T) {
+	const (
+		service = `{"Name":"web","Port":80,"Check":{"HTTP":"http://localhost/?token=%s","Interval":"5s"}}`
+		check   = `{"Name":"service:web","ServiceID":"web","HTTP":"http://localhost/?token=%s","Interval":"5s"}`
+	)
+	for path, body := range map[string]string{
+		"service/register":                         service,
+		"service/register?replace-existing-checks": service,
+		"check/register":                           check,
+	} {
+		h := newTestHost(t)
+		h.put("service/register", fmt.Sprintf(service, "s3cret"))
+		got := h.put(path, fmt.Sprintf(body, "(redacted)"))
+		if !strings.HasPrefix(got, "400 ") || !strings.Contains(got, "real value") || strings.Contains(got+h.log.String(), "s3cret") {
+			t.Errorf("PUT %s = %s, log = %s; want 400 with the fix, and the token in neither", path, got, &h.log)
+		}
+		if s, _ := h.Service("web"); len(s.Checks) != 1 || s.Checks[0].HTTP != "http://localhost/?token=s3cret" {
+			t.Errorf("checks after PUT %s = %+v, want only the one with the real token", path, s.Checks)
+		}
+	}
+}

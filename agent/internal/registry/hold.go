@@ -228,11 +228,15 @@ func (s Service) cloneHolders() []holder {
 func (h *hostState) addHolder(client holder) error {
 	holders := []holder{client}
 	since := client.arrived
-	if old := h.find(client.definition.ID); old != nil && old.isHeld() {
+	old := h.find(client.definition.ID)
+	if old != nil && old.isHeld() {
 		holders = append(holders, old.cloneHolders()...)
 		since = old.hold.since
 	}
-	return h.registerNewest(holders, since)
+	if err := h.registerNewest(holders, since); err != nil {
+		return err
+	}
+	return refuseMaskedURL(old, client.definition)
 }
 
 // registerNewest puts the definition of the first holder in force. The instance keeps its owner and

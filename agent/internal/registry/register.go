@@ -30,8 +30,9 @@ func (r *Registry) Register(ctx context.Context, name string, reg api.Registrati
 func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) (Service, error)) error {
 	err := toProblem(r.applyAndStore(false, func(h *hostState) error {
 		var old *Service
-		if e := h.find(key); e != nil {
-			old = new(e.Service)
+		replaced := h.find(key)
+		if replaced != nil {
+			old = new(replaced.Service)
 		}
 		s, err := f(old)
 		if err != nil {
@@ -40,7 +41,10 @@ func (r *Registry) Update(ctx context.Context, key string, f func(old *Service) 
 		if errs := s.Validate(r.cfg.SingleHost); errs != nil {
 			return errs
 		}
-		return h.register(access.CallerOf(ctx), s)
+		if err := h.register(access.CallerOf(ctx), s); err != nil {
+			return err
+		}
+		return refuseMaskedURL(replaced, s)
 	}), fixRegistration)
 	if err == nil {
 		r.checks.Recheck(key, checks.Registered)
