@@ -28,5 +28,6 @@ spec:
                 capabilities: {drop: [ALL]}
               volumeMounts:
                 - {name: peer-socket, mountPath: /run/peer}
+          # On disk, so that the cluster autoscaler keeps the node. An evicted job is not retried.
           volumes:
             - {name: peer-settings, emptyDir: {}}

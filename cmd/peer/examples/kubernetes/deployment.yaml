@@ -60,9 +60,13 @@ spec:
             # and a container that the kubelet restarts would stay drained.
             - name: PEER_DATA_DIR
               value: ""
+            # Any pod can read this port, unless a NetworkPolicy says otherwise.
+            - name: PEER_METRICS_ADDR
+              value: "[$(POD_IP)]:7981"
           ports:
             - {name: gossip, containerPort: 7946, protocol: TCP}
             - {name: gossip-udp, containerPort: 7946, protocol: UDP}
+            - {name: peer-metrics, containerPort: 7981}
           # The probes are commands, because the HTTP endpoint listens on loopback, which
           # the kubelet does not reach. peer health itself gives up after 3 s.
           startupProbe:
@@ -115,5 +119,6 @@ spec:
             defaultMode: 288 # 0440
         - name: peer-settings
           configMap: {name: web-settings}
+        # The cluster autoscaler does not remove a node whose pods have an emptyDir on disk.
         - name: peer-socket
-          emptyDir: {}
+          emptyDir: {medium: Memory}

@@ -1,11 +1,12 @@
-# A Redis for a trial: it has no password, and its data goes with its pod. `peer help redis` says what
-# a real one needs.
+# A Redis for a trial only: it has no password, and its data goes with its pod. If its node is cut off,
+# Kubernetes starts a second server while the first still runs, and each lock can have two holders.
+# In production, use a managed Redis or a StatefulSet. See `peer help kubernetes`.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
   name: peer-redis
 spec:
-  # Two at a time would grant each lock twice.
+  # This avoids a second server only during an update.
   strategy: {type: Recreate}
   selector:
     matchLabels: {app.kubernetes.io/name: peer-redis}

@@ -37,4 +37,4 @@ spec:
           volumeMounts:
             - {name: peer-socket, mountPath: /run/peer}
       volumes:
-        - {name: peer-settings, emptyDir: {}}
+        - {name: peer-settings, emptyDir: {medium: Memory}}
