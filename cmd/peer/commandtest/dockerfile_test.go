@@ -73,6 +73,16 @@ func TestDockerfileIsValid(t *testing.T) {
 	}
 }
 
+// Each Kubernetes example can be copied on its own, so each has the trial Redis.
+func TestKubernetesExamplesHaveTheSameRedis(t *testing.T) {
+	const wholeFile = `(?s)\A(.*)`
+	sidecars := findLines(t, "../examples/kubernetes/redis.yaml", wholeFile)
+	daemonSet := findLines(t, "../examples/daemonset/redis.yaml", wholeFile)
+	if !slices.Equal(sidecars, daemonSet) {
+		t.Error("the two examples' redis.yaml differ, want them identical")
+	}
+}
+
 // The Docker build context includes every tracked file, and excludes everything that git ignores.
 func TestDockerignoreExcludesIgnoredFilesButNoTrackedFiles(t *testing.T) {
 	patterns := findLines(t, "../../../.dockerignore", `(?:\*\*/)?([^#\n].*)`)

@@ -3,12 +3,17 @@ kind: DaemonSet
 metadata:
   name: peer-node
 spec:
+  # An update waits this long between two nodes, so that the first is back in rotation.
+  minReadySeconds: 10
   selector:
     matchLabels: {app.kubernetes.io/name: peer-node}
   template:
     metadata:
       labels: {app.kubernetes.io/name: peer-node}
     spec:
+      # Every node needs its agent, even if the node is full or tainted.
+      priorityClassName: peer-node
+      tolerations: [{operator: Exists}]
       automountServiceAccountToken: false
       enableServiceLinks: false
       # The kubelet makes the directories on the node for root, and fsGroup does not apply to them.
@@ -36,6 +41,18 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: POD_IP
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            # With a password, take this from a Secret.
+            - name: PEER_REDIS_URL
+              value: redis://peer-redis
+            # An autoscaler removes nodes without stopping their agents. This forgets them before
+            # PeerMemberFailed fires. Unlike --ephemeral, it keeps services listed during an update.
+            - name: PEER_FORGET_AFTER
+              value: 2m
+            # Any pod can read this port, unless a NetworkPolicy says otherwise.
+            - name: PEER_METRICS_ADDR
+              value: "[$(POD_IP)]:7981"
+          ports:
+            - {name: peer-metrics, containerPort: 7981}
           livenessProbe:
             exec: {command: [peer, health]}
             timeoutSeconds: 5
@@ -75,3 +92,11 @@ spec:
   publishNotReadyAddresses: true
   ports:
     - {name: gossip, port: 7946}
+---
+# Some providers reserve system-node-critical. This is the highest value that other classes may have.
+apiVersion: scheduling.k8s.io/v1
+kind: PriorityClass
+metadata:
+  name: peer-node
+value: 1000000000
+description: The peer agent, which the other pods of its node depend on.
