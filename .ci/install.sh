@@ -76,8 +76,8 @@ install_programs() {
 		mkdir -p "$cache/peer-ci/bin"
 		ln -sf "$cache/peer-ci-redis6/bin/redis-server" "$cache/peer-ci/bin/redis6-server"
 	fi
-	[ -d "$NODE_PATH/jest-environment-jsdom" ] || timeout 600 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-npm" \
-		consul@2.0.1 express@5.1.0 jest@30.2.0 jest-environment-jsdom@30.2.0 msw@2.15.0 nock@14.0.17 pm2@6.0.13
+	[ -d "$NODE_PATH/ajv" ] || timeout 600 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-npm" \
+		ajv@8.21.0 consul@2.0.1 express@5.1.0 jest@30.2.0 jest-environment-jsdom@30.2.0 msw@2.15.0 nock@14.0.17 pm2@6.0.13
 	[ -d "$cache/peer-ci-next/node_modules/next" ] || timeout 600 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-next" \
 		next@16.5.3 react@19.3.1 react-dom@19.3.1
 }

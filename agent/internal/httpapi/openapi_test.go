@@ -97,12 +97,14 @@ type generator struct {
 	words    map[string][]enumValue // the constants of each string enum, such as State
 	schemas  map[string]*schema
 	types    map[string]reflect.Type
+	refs     []*schema       // every reference that schema has returned
+	nullable map[string]bool // the targets of the references that may be null
 }
 
 // document returns openapi.json.
 func document(t *testing.T) []byte {
 	t.Helper()
-	g := &generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}, schemas: map[string]*schema{}, types: map[string]reflect.Type{}}
+	g := &generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}, schemas: map[string]*schema{}, types: map[string]reflect.Type{}, nullable: map[string]bool{}}
 	g.parseComments(".", "../../api")
 	paths := map[string]object{}
 	ids := map[string]bool{}
@@ -123,6 +125,7 @@ func document(t *testing.T) []byte {
 	for pattern := range described {
 		t.Errorf("operations_test.go describes %s, which is no route", pattern)
 	}
+	g.moveTypesToReferences()
 	doc := object{
 		"openapi": "3.0.3",
 		"info": object{
@@ -286,7 +289,8 @@ func (g *generator) schema(typ reflect.Type, text string) *schema {
 	case reflect.Pointer:
 		s := g.schema(typ.Elem(), text)
 		if s.Ref != "" {
-			s = &schema{AllOf: []schema{{Ref: s.Ref}}, Description: text}
+			g.nullable[s.Ref] = true
+			s = &schema{Type: "object", AllOf: []schema{{Ref: s.Ref}}, Description: text}
 		}
 		s.Nullable = true
 		return s
@@ -304,7 +308,9 @@ func (g *generator) schema(typ reflect.Type, text string) *schema {
 			s.Description = openAPIText(g.comments[typ.Name()], typ.Name(), typ)
 			g.schemas[name] = s
 		}
-		return &schema{Ref: "#/components/schemas/" + name}
+		ref := &schema{Ref: "#/components/schemas/" + name}
+		g.refs = append(g.refs, ref)
+		return ref
 	case reflect.Slice:
 		return &schema{Type: "array", Items: g.schema(typ.Elem(), ""), Description: text}
 	case reflect.Map:
@@ -326,6 +332,22 @@ func (g *generator) schema(typ reflect.Type, text string) *schema {
 	}
 	g.t.Fatalf("%v: no schema for this type yet", typ)
 	return nil
+}
+
+// moveTypesToReferences lets null pass through the schemas that a nullable property refers to, by
+// moving their "type": "object" to each place that uses them.
+//
+// In OpenAPI 3.0, nullable only extends the type beside it, so a referenced schema with a type of
+// its own would still reject null. Making that schema nullable, or using anyOf, would change the
+// types in generated clients. The references that are never null need the type too: without it,
+// validators accept any value that is not an object, and ogen generates raw JSON instead of a struct.
+func (g *generator) moveTypesToReferences() {
+	for _, s := range g.refs {
+		if g.nullable[s.Ref] {
+			g.schemas[path.Base(s.Ref)].Type = ""
+			*s = schema{Type: "object", AllOf: []schema{{Ref: s.Ref}}}
+		}
+	}
 }
 
 // structSchema returns the properties of typ, those of embedded types included.
