@@ -2,11 +2,35 @@
 // (package cluster), load balancing (package selector) and locks (package lockclient), and serves
 // them on a local HTTP endpoint.
 //
-// [Start] returns a running agent. If it returns an error, it leaves nothing running. Call
-// [Agent.Stop] to leave the cluster gracefully, or [Agent.Kill] to stop the agent as if it had
-// crashed.
+// Import it to run an agent inside your own program. To use an agent that is already running on the
+// host, as most programs do, import agent/api instead.
 //
-// # Implementation
+//	cfg := agent.DefaultConfig()
+//	cfg.Services = []agent.ServiceConfig{{Name: "web", Port: 8080}}
+//	a, err := agent.Start(cfg)
+//	if err != nil {
+//		return err
+//	}
+//	defer a.Stop(context.Background())
+//
+//	client, err := api.NewClient(a.HTTPAddr()) // for locks, lookups and everything else
+//	if err != nil {
+//		return err
+//	}
+//	defer client.Close()
+//
+// # Where to start
+//
+//   - Begin with [DefaultConfig], or with [ReadConfig] to read peer.yaml and the environment as the
+//     peer command does. To form a cluster with other hosts, set a gossip key and seed addresses in
+//     the [Config].
+//   - [Start] returns a running agent. If it returns an error, it leaves nothing running.
+//   - Use the agent through an [api.Client] for [Agent.HTTPAddr] or [Agent.Socket]. The deprecated
+//     methods of [Agent] do the same as that client's.
+//   - Call [Agent.Stop] to leave the cluster gracefully. [Agent.Done] tells you if an operator has
+//     stopped the agent. In tests, [Agent.Kill] stops it as if it had crashed.
+//
+// # Notes for maintainers
 //
 // The cluster, selector and lockclient packages do not import one another; the agent connects them.
 // It passes the eligible members to the selector and merges membership and lock events into one

@@ -1,10 +1,35 @@
 // Package cluster tracks which hosts are alive. It joins a host to a cluster through gossip,
 // without central servers, and reports each membership change once and in order.
 //
-// [Start] returns a running [Cluster]. [Cluster.View] returns an immutable snapshot of the member
-// list without taking a lock. Config.OnEvent is called for each change, after the change has become
-// visible in the View. The package handles membership only; it provides no load balancing, locks or
-// HTTP API.
+//	c, err := cluster.Start(cluster.Config{
+//		Name: "host-b", Bind: "10.0.0.2:7946", Seeds: []string{"10.0.0.1"}, KeyFile: "gossip.key",
+//	})
+//	if err != nil {
+//		return err
+//	}
+//	defer c.Close()
+//	defer c.Leave(context.Background()) // without this, the others report a crash
+//
+//	for {
+//		view := c.View()
+//		fmt.Println(len(view.Eligible()), "members are in rotation")
+//		if err := c.Changed(ctx, view.Index); err != nil {
+//			return err
+//		}
+//	}
+//
+// The package handles membership only; it provides no load balancing, locks or HTTP API.
+//
+// # Where to start
+//
+//   - Join a cluster with [Start] and a [Config]. Between hosts it needs a gossip key, which
+//     `peer keygen` creates.
+//   - Read the member list with [Cluster.View], which returns an immutable snapshot without taking a
+//     lock. [View.Eligible] returns the members that can be given work.
+//   - Wait for the next change with [Cluster.Changed], or set Config.OnEvent, which is called for
+//     each change after it has become visible in the View.
+//   - Publish data about this host with [Cluster.SetTags] and [Cluster.SetServices].
+//   - Shut down with [Cluster.Leave], and then [Cluster.Close].
 //
 // In this documentation, "this peer" means the local member. A member is "in rotation" while it is
 // alive and can therefore be given work.
@@ -79,7 +104,7 @@
 // record about a member stays in effect until that member refutes it. Binding to an address other
 // than loopback therefore requires either a key or Config.Insecure.
 //
-// # Implementation
+// # Notes for maintainers
 //
 // The membership rules are a state machine in internal/core. That package's README.md describes the
 // failure detector, and its package documentation covers the rest of the protocol.

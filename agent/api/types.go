@@ -1,21 +1,3 @@
-// Package api provides a client for the agent's HTTP API, along with the API's JSON types. It
-// imports only the standard library.
-//
-// NewClient("") returns a client for the agent on this host. To long-poll, set Index and Wait in a
-// query: the call then blocks until there is data newer than Index, or until Wait has elapsed. To
-// receive changes continuously, use [Client.FollowMembers], [Client.FollowService] or, for events,
-// [Client.Follow]. All three keep running when the agent restarts.
-//
-// If your program selects an instance for every request, use package agent/balance instead. It
-// selects from a local copy of the instance list, which saves a round trip to the agent.
-//
-// # JSON conventions
-//
-// Timestamps are in RFC 3339 format and in UTC. Durations are numbers of milliseconds, in fields
-// whose names end in _ms. Enumerations are strings, and arrays are never null.
-//
-// Later versions may add fields and enumeration values. Any other change to a JSON document's
-// format comes with a new value in its Schema field.
 package api
 
 import "time"
