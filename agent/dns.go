@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/warning"
 	"github.com/peerhq/peer/selector"
 )
 
@@ -103,7 +104,7 @@ func (d *dnsEndpoint) addr() string {
 func dnsWarnings(service string, known []string) (out []api.Warning) {
 	if !api.HasDNSName(service) {
 		return []api.Warning{{
-			Code: "service_name", Text: fmt.Sprintf("DNS clients may not find the service %q: its name is not a valid label of a host name", service),
+			Code: warning.ServiceName, Text: fmt.Sprintf("DNS clients may not find the service %q: its name is not a valid label of a host name", service),
 			Fix: "to use the service through DNS, choose a name of at most 63 letters, digits and hyphens, with no hyphen at either end",
 		}}
 	}
@@ -119,7 +120,7 @@ func dnsWarnings(service string, known []string) (out []api.Warning) {
 			found = min(service, slices.Min(others))
 		}
 		out = append(out, api.Warning{
-			Code: "service_case",
+			Code: warning.ServiceCase,
 			Text: fmt.Sprintf("the services %q and %q differ in case only, and DNS finds only %q", min(service, other), max(service, other), found),
 			Fix:  "use the same name if they are one service; otherwise rename one of them",
 		})

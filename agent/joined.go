@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // requireJoined returns nil if this agent knows the cluster, or else an *api.Problem of kind
@@ -61,7 +62,7 @@ func checkJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 	unseen := unseenMembers(cs.Unseen, time.Time{})
 	// This warning means that another member refuses this one because their gossip settings
 	// differ.
-	mismatch := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == doctor.CodeGossipMismatch })
+	mismatch := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == warning.GossipMismatch })
 	refused := slices.ContainsFunc(cs.Seeds, func(s cluster.SeedStat) bool { return doctor.IsGossipMismatch(s.Err) })
 	switch n := len(cs.Seeds); {
 	case cs.Joined:

@@ -15,6 +15,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // monitor reads the state of the agent's other components, for the status, readiness checks,
@@ -185,26 +186,26 @@ func (mon *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 	for _, c := range mon.limits.Counts() {
 		if c.Recent {
 			out = append(out, api.Warning{
-				Code: "limit_reached", Text: fmt.Sprintf("clients have recently reached the %s limit, at which %s", c.Name, c.Effect), Fix: c.Fix,
+				Code: warning.LimitReached, Text: fmt.Sprintf("clients have recently reached the %s limit, at which %s", c.Name, c.Effect), Fix: c.Fix,
 			})
 		}
 	}
 	if mon.reloader.lastFailed.Load() {
 		out = append(out, api.Warning{
-			Code: "reload_refused", Text: "the last reload was refused: the agent continues with the old settings, and may not start again with the new ones",
+			Code: warning.ReloadRefused, Text: "the last reload was refused: the agent continues with the old settings, and may not start again with the new ones",
 			Fix: "`peer reload` says what is wrong with them",
 		})
 	}
 	if n := mon.droppedLogLines(cs); n > 0 {
 		out = append(out, api.Warning{
-			Code: "log_dropped", Text: fmt.Sprintf("%d lines of this agent's log were dropped: the process that reads its stderr is too slow or has exited", n),
+			Code: warning.LogDropped, Text: fmt.Sprintf("%d lines of this agent's log were dropped: the process that reads its stderr is too slow or has exited", n),
 			Fix: "check the reader of the log (journald, the log driver, the pipe), or log less with log.level",
 		})
 	}
 	for _, m := range v.Members {
 		if m.Shadowed {
 			out = append(out, api.Warning{
-				Code: "conflict", Text: fmt.Sprintf("the member at %s is out of rotation: another live member already has the name %s", m.Addr, m.Name),
+				Code: warning.Conflict, Text: fmt.Sprintf("the member at %s is out of rotation: another live member already has the name %s", m.Addr, m.Name),
 				Fix: "restart one of them with a different --name",
 			})
 		}
@@ -214,7 +215,7 @@ func (mon *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 	out = append(out, mon.dns.warnings()...)
 	if mon.cfg.Mode == api.ModeDev {
 		out = append(out, api.Warning{
-			Code: "dev", Text: "a development cluster: all members and an embedded Redis in one process, all in memory",
+			Code: warning.Dev, Text: "a development cluster: all members and an embedded Redis in one process, all in memory",
 			Fix: "run `peer agent` on each host, with --redis for the locks",
 		})
 	}
@@ -227,7 +228,7 @@ func exposureWarnings(c *Config, addr string) []api.Warning {
 	if !c.HTTP.Insecure || addr == "" || isLoopbackAddr(addr) {
 		return nil
 	}
-	w := api.Warning{Code: "http_insecure", Fix: "set http.token_file and http.tls, or listen on 127.0.0.1"}
+	w := api.Warning{Code: warning.HTTPInsecure, Fix: "set http.token_file and http.tls, or listen on 127.0.0.1"}
 	who := "anyone who can connect to " + addr
 	if c.HTTP.TLS.ClientCAFile != "" {
 		who += " with a client certificate"
@@ -263,7 +264,7 @@ func nameCaseWarnings(v *cluster.View) (out []api.Warning) {
 		}
 		if other != m.Name {
 			out = append(out, api.Warning{
-				Code: "name_case", Text: fmt.Sprintf("the names of the live members %s and %s differ only in case, which DNS ignores", other, m.Name),
+				Code: warning.NameCase, Text: fmt.Sprintf("the names of the live members %s and %s differ only in case, which DNS ignores", other, m.Name),
 				Fix: "restart one of them with a different --name",
 			})
 		}

@@ -13,10 +13,10 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/catalog"
-	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/feed"
 	"github.com/peerhq/peer/agent/internal/web"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/warning"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
@@ -340,7 +340,7 @@ func TestPageLinksEachReasonToItsRow(t *testing.T) {
 			Services:  api.StatusServices{Down: down, Degraded: []api.DegradedService{{Name: "api"}}},
 			Elections: api.StatusElections{Stalled: []api.StalledElection{{Name: "my db", Text: "my db has no leader"}}},
 			Checks:    []api.Check{{Name: "redis", Status: api.CheckFail, Text: "Redis is down"}},
-			Warnings:  []api.Warning{{Code: doctor.CodeRedisDiffers}},
+			Warnings:  []api.Warning{{Code: warning.RedisDiffers}},
 		}
 		s.Verdict = agent.Verdict(s, v, noon)
 		var got []string

@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/keys"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // newKeyring returns a keyring with the keys in Config.
@@ -124,20 +125,20 @@ func (c *Cluster) keyWarnings(s keys.Status) []Warning {
 			more = fmt.Sprintf(" and %d more", n)
 		}
 		out = append(out, Warning{
-			Code: "gossip_sealing", Text: "gossip is not encrypted yet: the key is missing at " + strings.Join(names, ", ") + more,
+			Code: warning.GossipSealing, Text: "gossip is not encrypted yet: the key is missing at " + strings.Join(names, ", ") + more,
 			Fix: "install the key there with: peer keyring install",
 		})
 	case s.Switching:
-		out = append(out, Warning{Code: "gossip_sealing", Text: "gossip is being switched to encryption", Fix: "wait until this warning clears"})
+		out = append(out, Warning{Code: warning.GossipSealing, Text: "gossip is being switched to encryption", Fix: "wait until this warning clears"})
 	case !s.Encrypted && !c.advertised().Addr().IsLoopback():
 		out = append(out, Warning{
-			Code: "gossip_unencrypted", Text: "gossip is not encrypted: whoever reaches " + c.advertised().String() + " can forge members",
+			Code: warning.GossipUnencrypted, Text: "gossip is not encrypted: whoever reaches " + c.advertised().String() + " can forge members",
 			Fix: "`peer help keys` says how to encrypt it",
 		})
 	}
 	if s.FileErr != nil {
 		out = append(out, Warning{
-			Code: "key_file", Text: "the gossip keys have changed and the key file has not: " + s.FileErr.Error(),
+			Code: warning.KeyFile, Text: "the gossip keys have changed and the key file has not: " + s.FileErr.Error(),
 			Fix: "let this user write to " + c.cfg.KeyFile +
 				" and its directory, or free up disk space; the write is retried every 30 seconds. If the file is read-only, put the current keys in it yourself (`peer help keys`)",
 		})

@@ -8,6 +8,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/datadir"
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // Warning is a problem that an operator should know, and how to fix it.
@@ -98,7 +99,7 @@ func (c *Cluster) Stats() Stats {
 	refusing, accepting := c.joiner.KeyRefusals()
 	s.SeedsRefusingKey = refusing
 	if m := c.joiner.RecentMismatch(keyStatus.Primary != ""); m != nil {
-		s.Warnings = append(s.Warnings, Warning{Code: "misfit", Text: m.Text, Fix: m.Fix})
+		s.Warnings = append(s.Warnings, Warning{Code: warning.GossipMismatch, Text: m.Text, Fix: m.Fix})
 	} else if len(refusing) > 0 && len(refusing) >= accepting { // fewer may just be recycled addresses
 		s.Warnings = append(s.Warnings, keyRefusedWarning(refusing, accepting))
 	}
@@ -106,7 +107,7 @@ func (c *Cluster) Stats() Stats {
 	s.Warnings = append(s.Warnings, c.ownWarnings(s, coreStats)...)
 	if saveErr != nil {
 		s.Warnings = append(s.Warnings, Warning{
-			Code: "data_dir", Text: saveFailedText + ": " + saveErr.Error(), Fix: datadir.FixHint(saveErr),
+			Code: warning.DataDir, Text: saveFailedText + ": " + saveErr.Error(), Fix: datadir.FixHint(saveErr),
 		})
 	}
 	return s
@@ -119,7 +120,7 @@ func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 	// own warning below.
 	if s.UDPBlocked && coreStats.Fault != core.Unreachable {
 		out = append(out, Warning{
-			Code: "udp_blocked", Text: "other peers respond over TCP but not over UDP: gossip falls back to TCP, with a connection for each message",
+			Code: warning.UDPBlocked, Text: "other peers respond over TCP but not over UDP: gossip falls back to TCP, with a connection for each message",
 			Fix: fmt.Sprintf("allow UDP traffic to and from port %d", gossipPort),
 		})
 	}
@@ -130,37 +131,37 @@ func (c *Cluster) ownWarnings(s Stats, coreStats core.Stats) (out []Warning) {
 	switch coreStats.Fault {
 	case core.Unreachable:
 		out = append(out, Warning{
-			Code: "address_unreachable", Text: fmt.Sprintf("other peers cannot dial this peer at %s, which it advertises", c.advertised()),
+			Code: warning.AddressUnreachable, Text: fmt.Sprintf("other peers cannot dial this peer at %s, which it advertises", c.advertised()),
 			Fix: fmt.Sprintf("allow TCP and UDP traffic to port %d, or set %s to an address that other hosts can reach", gossipPort, naming.Advertise()),
 		})
 	case core.Deaf:
 		out = append(out, Warning{
-			Code: "cut_off", Text: "no other member is responding: this peer is cut off, or is the last one running", Fix: "check this host's network",
+			Code: warning.CutOff, Text: "no other member is responding: this peer is cut off, or is the last one running", Fix: "check this host's network",
 		})
 	case core.Mute:
 		out = append(out, Warning{
-			Code: "not_heard", Text: "most members that watch this peer are not receiving its heartbeats, although it receives theirs" + wait,
+			Code: warning.NotHeard, Text: "most members that watch this peer are not receiving its heartbeats, although it receives theirs" + wait,
 			Fix: "check for outbound packet loss on this host",
 		})
 	case core.Damped:
 		out = append(out, Warning{
-			Code: "out_of_rotation", Text: "this peer was out of rotation repeatedly, and gets only requests that no other peer can take" + wait,
+			Code: warning.OutOfRotation, Text: "this peer was out of rotation repeatedly, and gets only requests that no other peer can take" + wait,
 			Fix: "look for a suspended machine, a starved CPU or an unstable network; the log has the causes",
 		})
 	case core.Lossy:
 		out = append(out, Warning{
-			Code: "packets_lost", Text: "most heartbeats between this peer and the members that watch it are lost or late" + wait,
+			Code: warning.PacketsLost, Text: "most heartbeats between this peer and the members that watch it are lost or late" + wait,
 			Fix: "check for packet loss on this host's network",
 		})
 	case core.Stalled, core.Overdue:
 		out = append(out, Warning{
-			Code: "out_of_rotation", Text: "other members took this peer out of rotation again" + wait,
+			Code: warning.OutOfRotation, Text: "other members took this peer out of rotation again" + wait,
 			Fix: "look for a suspended machine, a starved CPU or an unstable network",
 		})
 	}
 	if at := time.Duration(c.loop.lastStallAt.Load()); at > 0 && c.now()-at < stallWarningTTL {
 		out = append(out, Warning{
-			Code: "stalled",
+			Code: warning.Stalled,
 			Text: fmt.Sprintf("this host or process was held up for %s in all (stalls: %d)", s.StalledFor.Round(100*time.Millisecond), s.Stalls),
 			Fix:  stallFix,
 		})

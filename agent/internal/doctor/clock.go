@@ -7,6 +7,7 @@ import (
 
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // A clockOffset describes how this host's clock compares with the other members' clocks.
@@ -53,6 +54,6 @@ func checkClock(d *diagnosis, name string, ahead, uncertainty time.Duration, sol
 		reference = "that of " + soleReference
 		fix = "synchronize the clocks of both hosts with NTP"
 	}
-	d.addFinding(name, "clock", fmt.Sprintf("its clock is %s %s %s", text.ShortDuration(ahead.Abs()), direction, reference),
+	d.addFinding(name, warning.Clock, fmt.Sprintf("its clock is %s %s %s", text.ShortDuration(ahead.Abs()), direction, reference),
 		fix+"; `timedatectl` shows the state")
 }

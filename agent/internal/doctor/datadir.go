@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/sandbox"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 const (
@@ -105,7 +106,7 @@ func dataDirWarning(dir string, err error) *api.Warning {
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
 		cause = dir + ": " + text.OneLine(pathErr.Err) // omits the test file's random name
 	}
-	return &api.Warning{Code: "data_dir", Text: "cannot write to data_dir: " + cause, Fix: dataDirFix(dir, err)}
+	return &api.Warning{Code: warning.DataDir, Text: "cannot write to data_dir: " + cause, Fix: dataDirFix(dir, err)}
 }
 
 func dataDirFix(dir string, err error) string {

@@ -22,6 +22,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/sandbox"
+	"github.com/peerhq/peer/internal/warning"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -92,7 +93,7 @@ func (d *diagnosis) dropSettingsOKNote() {
 // errors.
 func (d *diagnosis) checkSettings(settings Settings, fix string) {
 	for _, w := range settings.Warnings {
-		d.addFinding("settings", "settings_warning", w, "correct the setting and run `peer config validate --strict`")
+		d.addFinding("settings", warning.SettingsWarning, w, "correct the setting and run `peer config validate --strict`")
 	}
 	for _, note := range settings.Notes {
 		d.addNote("settings", "%s", note)
@@ -103,7 +104,7 @@ func (d *diagnosis) checkSettings(settings Settings, fix string) {
 		d.addNote("settings", settingsOKNote)
 	default:
 		for line := range strings.Lines(settings.Err.Error()) {
-			d.addFinding("settings", "settings", strings.TrimSpace(line), fix)
+			d.addFinding("settings", warning.Settings, strings.TrimSpace(line), fix)
 		}
 	}
 }
@@ -132,11 +133,11 @@ func (d *diagnosis) checkPorts(ctx context.Context, settings Settings) {
 		if call, ok := errors.AsType[*os.SyscallError](err); ok {
 			err = call.Err // the finding names the address itself
 		}
-		d.addFinding("settings", "port", fmt.Sprintf("%s: cannot listen on %s %s: %v", setting, network, addr, err), fix)
+		d.addFinding("settings", warning.Port, fmt.Sprintf("%s: cannot listen on %s %s: %v", setting, network, addr, err), fix)
 	}
 	if err := settings.Gossip.MissingAddress(ctx); err != nil {
 		allFree = false
-		d.addFinding("settings", "port", "an agent would wait for the network: "+err.Error(), "bring the interface up, or correct the setting")
+		d.addFinding("settings", warning.Port, "an agent would wait for the network: "+err.Error(), "bring the interface up, or correct the setting")
 	} else if bind, err := cluster.ParseBind(settings.Gossip.Bind); err == nil { // checkSettings reports an invalid one
 		tryListen("bind", "tcp", bind.String())
 		tryListen("bind", "udp", bind.String())
@@ -172,38 +173,38 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	case errors.As(err, &u) && s.Keys != nil:
 		d.redisUnavailable = true
 		keys, fix := describeKeys(*s.Keys)
-		d.addFinding("redis", "redis_out_of_memory", fmt.Sprintf("locks do not work at %s: it is out of memory. %s", u.Addr, keys), fix)
+		d.addFinding("redis", warning.RedisOutOfMemory, fmt.Sprintf("locks do not work at %s: it is out of memory. %s", u.Addr, keys), fix)
 		return
 	case errors.As(err, &u):
 		d.redisUnavailable = true
-		d.addFinding("redis", "redis_"+strings.NewReplacer(" ", "_", "-", "_").Replace(string(u.Cause)),
+		d.addFinding("redis", warning.ForRedis(string(u.Cause)),
 			fmt.Sprintf("locks do not work at %s: %v", u.Addr, text.OneLine(u.Err)), cmp.Or(u.Fix, "check the Redis log; see `peer help redis`"))
 		return
 	case errors.Is(err, lockclient.ErrNotReplicated):
-		d.addFinding("redis", "redis_replication", fmt.Sprintf("locks cannot be granted: redis.wait_replicas is %d, but fewer replicas respond",
+		d.addFinding("redis", warning.RedisReplication, fmt.Sprintf("locks cannot be granted: redis.wait_replicas is %d, but fewer replicas respond",
 			c.WaitReplicas), "start the missing replicas (`INFO replication` lists the connected ones), or lower redis.wait_replicas")
 		return
 	case err != nil:
-		d.addFinding("redis", "redis", "locks do not work: "+text.OneLine(err), "see `peer help redis`")
+		d.addFinding("redis", warning.Redis, "locks do not work: "+text.OneLine(err), "see `peer help redis`")
 		return
 	}
 	if s.RoundTrip > slowRedisRTT {
-		d.addFinding("redis", "redis_slow", fmt.Sprintf("Redis is slow: a round trip takes %s", text.ShortDuration(s.RoundTrip)),
+		d.addFinding("redis", warning.RedisSlow, fmt.Sprintf("Redis is slow: a round trip takes %s", text.ShortDuration(s.RoundTrip)),
 			"check its load (`SLOWLOG GET`), and the network to it")
 	}
 	policy := s.Facts["maxmemory_policy"]
 	if policy != "" && policy != "noeviction" && s.Facts["maxmemory"] != "0" {
-		d.addFinding("redis", "redis_eviction",
+		d.addFinding("redis", warning.RedisEviction,
 			"its maxmemory-policy is "+policy+": when memory is full, Redis deletes locks, so two processes may hold the same lock",
 			"run `CONFIG SET maxmemory-policy noeviction` in Redis, and set the same policy in redis.conf")
 	}
 	if s.Keys != nil && policy == "noeviction" { // with eviction, full memory is normal
 		keys, fix := describeKeys(*s.Keys)
-		d.addFinding("redis", "redis_nearly_full", "Redis uses over 80 % of its maxmemory, and cannot grant locks once it is full. "+keys, fix)
+		d.addFinding("redis", warning.RedisNearlyFull, "Redis uses over 80 % of its maxmemory, and cannot grant locks once it is full. "+keys, fix)
 	}
 	for _, r := range s.Replicas {
 		if r.Lag > maxReplicaLag {
-			d.addFinding("redis", "redis_replica_lag",
+			d.addFinding("redis", warning.RedisReplicaLag,
 				fmt.Sprintf("its replica %s is %s behind: a failover would lose recent locks, so two processes could hold the same lock",
 					r.Addr, text.ShortDuration(r.Lag)),
 				"check the load of that replica, and its connection to the primary")

@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // FormatJoinError formats err, the error of an attempt to join the cluster through the member at addr, as
@@ -43,14 +44,10 @@ func IsGossipMismatch(err error) bool {
 	return errors.As(err, &misfit)
 }
 
-// codeSeedsRefuseKey is the code of package cluster's warning that at least as many seed addresses
-// refuse the gossip key as accept it.
-const codeSeedsRefuseKey = "seeds_refuse_key"
-
 // checkSeeds reports the seeds that this agent cannot join. Addresses that refuse the gossip key
 // get only a note, unless there are enough of them for a warning, which is a finding already.
 func (d *diagnosis) checkSeeds(s api.Status, stats cluster.Stats, members []api.Member) {
-	warned := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == codeSeedsRefuseKey || w.Code == CodeGossipMismatch })
+	warned := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == warning.SeedsRefuseKey || w.Code == warning.GossipMismatch })
 	if len(stats.SeedsRefusingKey) > 0 && !warned {
 		var addrs []string
 		for _, addr := range stats.SeedsRefusingKey {
@@ -64,7 +61,7 @@ func (d *diagnosis) checkSeeds(s api.Status, stats cluster.Stats, members []api.
 		// A key or label mismatch is already reported as this agent's own warning.
 		mismatchReported := findMismatchWarning(s.Warnings) != nil && IsGossipMismatch(seed.Err)
 		if seed.Err != nil && !known && !mismatchReported && !refusesKey(seed.Err) {
-			d.addFinding(s.Node.Name, "seed", "it cannot join through the seed "+seed.Addr+": "+FormatJoinError(seed.Addr, seed.Err),
+			d.addFinding(s.Node.Name, warning.Seed, "it cannot join through the seed "+seed.Addr+": "+FormatJoinError(seed.Addr, seed.Err),
 				"fix that error, or remove the seed from the join setting")
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 const (
@@ -71,7 +72,7 @@ func (l listenerChecker) check(ctx context.Context, d *diagnosis, instances []ap
 		} else {
 			fix += fmt.Sprintf(", or announce %s: with `advertise` for the whole host, or with the service's `addr` (`--at`)", l.hostAddrs[openIndex])
 		}
-		d.addFinding(about, "service_address",
+		d.addFinding(about, warning.ServiceAddress,
 			fmt.Sprintf("the instance %s is announced at %s, which refuses connections; its port is open at %s", s.ID, announced, l.hostAddrs[openIndex]), fix)
 	}
 }

@@ -10,13 +10,9 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/warning"
 	"github.com/peerhq/peer/lockclient"
 )
-
-// CodeRedisDiffers is the code of the warning and finding that another member stores its locks in a
-// different Redis server, database or key prefix. With such a split, both members can hold the
-// same lock at once.
-const CodeRedisDiffers = "redis_differs"
 
 const (
 	// splitCheckMembers is how many members an agent compares its Redis with: its successors in a
@@ -58,7 +54,7 @@ func (m markRange) excludes(remote memberReport) bool {
 func splitWarning(subject string, remote memberReport, self, keyspace string) api.Warning {
 	b := remote.Locks.Backend
 	return api.Warning{
-		Code: CodeRedisDiffers,
+		Code: warning.RedisDiffers,
 		Text: fmt.Sprintf("%s does not see the locks of %s, so both can hold the same lock: its locks are at %s, and those of %[2]s at %[4]s",
 			subject, self, cmp.Or(b.Keyspace, b.Addr), keyspace),
 		Fix: "set redis.url on all hosts to the same Redis server and database (not 127.0.0.1), and use the same redis.prefix",

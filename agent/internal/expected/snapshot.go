@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/warning"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -203,9 +204,6 @@ func (s Snapshot) Status(stalled []api.StalledElection) api.StatusExpected {
 	return out
 }
 
-// WarningCode is the code of all warnings about expected names.
-const WarningCode = "expected"
-
 // maxWarnings bounds the warnings about single names.
 const maxWarnings = 10
 
@@ -230,17 +228,17 @@ func (s Snapshot) Warnings(status api.StatusExpected) []api.Warning {
 		case api.RunFailing:
 			fix = seeHistory + " and the candidates' logs"
 		}
-		out = append(out, api.Warning{Code: WarningCode, Text: p.Text, Fix: fix})
+		out = append(out, api.Warning{Code: warning.Expected, Text: p.Text, Fix: fix})
 	}
 	if more := len(out) - maxWarnings; more > 0 {
 		out = append(out[:maxWarnings], api.Warning{
-			Code: WarningCode, Text: fmt.Sprintf("%d more elections or jobs have a problem", more),
+			Code: warning.Expected, Text: fmt.Sprintf("%d more elections or jobs have a problem", more),
 			Fix: "`peer status -o json` lists them all under \"expected\"",
 		})
 	}
 	if s.Full {
 		out = append(out, api.Warning{
-			Code: WarningCode,
+			Code: warning.Expected,
 			Text: fmt.Sprintf("the history has reached its limit of %d names, so additional elections and jobs have no metrics and no warnings", maxSummaries),
 			Fix:  "retire the names that are no longer used, with `peer history --forget NAME`",
 		})

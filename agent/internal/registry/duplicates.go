@@ -7,6 +7,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // A duplicate is a held instance and a registration with the same name, address and port. It is
@@ -47,7 +48,7 @@ func (d duplicate) warning() api.Warning {
 		fix = fmt.Sprintf("remove %q from the agent's configuration and run `peer reload`", text.Clip(d.registered))
 	}
 	return api.Warning{
-		Code: "service_duplicate",
+		Code: warning.ServiceDuplicate,
 		Text: fmt.Sprintf("the announced instance %q has the same name, address and port as the registration %q, so the server is listed twice",
 			text.Clip(d.announced), text.Clip(d.registered)),
 		Fix: fix,

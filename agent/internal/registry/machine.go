@@ -13,6 +13,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/diskqueue"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // machine.json records the machine on which the state file (the stored services, tags and drains)
@@ -79,7 +80,7 @@ func (e copiedError) Error() string { return "was copied from the host of the me
 // warning describes the copied file, which has been renamed to aside.
 func (e copiedError) warning(aside string) api.Warning {
 	return api.Warning{
-		Code: "services_copied",
+		Code: warning.ServicesCopied,
 		Text: fmt.Sprintf("the data dir was copied from %s, so its services, tags and drains are ignored and kept in %s", e.original, aside),
 		Fix: fmt.Sprintf("nothing to do on a new host; if this is the same host under a new name, and no other host is called %s, "+
 			"set \"name: %[1]s\" and restart the agent to get them back (see `peer help outages`)", e.original),

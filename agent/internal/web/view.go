@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // Snapshot is the input for the page: the state of one agent at one time.
@@ -129,7 +130,7 @@ func NewView(s Snapshot) View {
 		Agent:       agentFacts(st, now),
 	}
 	for i, w := range st.Warnings {
-		if w.Code == "dev" && v.Dev {
+		if w.Code == warning.Dev && v.Dev {
 			continue // the page already shows a development badge
 		}
 		v.Warnings = append(v.Warnings, Warning{Key: rowKey(i, w.Code), Code: sanitize(w.Code), Text: sanitize(w.Text), Fix: parseAdvice(w.Fix)})

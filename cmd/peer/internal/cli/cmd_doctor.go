@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // doctorTimeout bounds the request for a diagnosis. It is longer than the agent's own timeout for
@@ -135,7 +136,7 @@ func diagnoseHost(inv *invocation, unreachable *api.UnreachableError, name strin
 	e, _ := agent.Load(inv.locator.Sources()) // d already contains the errors in the settings
 	for _, problem := range unitProblems(inv, e) {
 		d.Findings = append(d.Findings, api.Finding{
-			About: []string{"unit"}, Code: "unit", Text: problem, Fix: "change that, and run `systemctl restart peer`",
+			About: []string{"unit"}, Code: warning.Unit, Text: problem, Fix: "change that, and run `systemctl restart peer`",
 		})
 	}
 	why, _ := unreachable.Explain()
@@ -143,7 +144,7 @@ func diagnoseHost(inv *invocation, unreachable *api.UnreachableError, name strin
 	if errors.Is(unreachable, os.ErrDeadlineExceeded) {
 		fix = "the agent's process hangs: `systemctl kill --signal=QUIT peer` writes its stacks to the log, and restarts it"
 	}
-	d.Findings = append([]api.Finding{{About: []string{"agent"}, Code: "no_agent", Text: why, Fix: fix}}, d.Findings...)
+	d.Findings = append([]api.Finding{{About: []string{"agent"}, Code: warning.NoAgent, Text: why, Fix: fix}}, d.Findings...)
 	if name != "" {
 		d.Notes = append(d.Notes, api.Note{About: name, Text: "not tested: this needs a running agent"})
 	}
@@ -200,8 +201,8 @@ func summarizeAbsent(findings []api.Finding) []api.Finding {
 	var names []string
 	var others []api.Finding
 	for _, f := range findings {
-		switch api.State(f.Code) {
-		case api.StateFailed, api.StateUnseen:
+		switch f.Code {
+		case warning.Failed, warning.Unseen:
 			names = append(names, f.About...)
 		default:
 			others = append(others, f)
