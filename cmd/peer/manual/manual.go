@@ -18,7 +18,8 @@ var files embed.FS
 var Topics = []string{
 	"start", "moving", "install", "systemd", "kubernetes", "autoscaling", "configuration", "network", "security", "membership", "keys",
 	"discovery", "checks", "dns", "consul", "balancing", "locking", "cron", "leaders", "runs", "redis", "outages",
-	"python", "node", "go", "clients", "http", "troubleshooting", "monitoring", "alerts", "metrics", "capacity", "upgrading", "declined",
+	"python", "node", "go", "clients", "http", "troubleshooting", "warnings", "monitoring", "alerts", "metrics", "capacity",
+	"upgrading", "declined",
 }
 
 // linkPattern matches a link to a page or a section, but not Go code such as f[T](x).

@@ -2,6 +2,7 @@ package manual
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -11,23 +12,53 @@ type Section struct {
 	text           string // includes the heading
 }
 
-// Search returns the sections in which phrase appears at the start of a word, in the order of
-// Topics. It ignores case and line breaks.
+// Search returns the sections that mention phrase: first in a page's title, then in a heading, and
+// then in the text. Each group is in the order of Topics. It ignores case and line breaks.
 func Search(phrase string) []Section {
-	phrase = normalize(phrase)
-	pattern, err := regexp.Compile(`[^a-z0-9]` + regexp.QuoteMeta(phrase))
-	if err != nil || phrase == "" {
+	pattern := searchPattern(normalize(phrase))
+	if pattern == nil {
 		return nil
 	}
-	var found []Section
+	var inTitle, inHeading, inText []Section
 	for _, topic := range Topics {
-		for _, section := range sectionsOf(topic) {
-			if pattern.MatchString(normalize(section.text)) {
-				found = append(found, section)
+		for i, section := range sectionsOf(topic) {
+			headingMatches := pattern.MatchString(normalize("# " + section.Heading))
+			switch {
+			case headingMatches && i == 0:
+				inTitle = append(inTitle, section)
+			case headingMatches:
+				inHeading = append(inHeading, section)
+			case pattern.MatchString(normalize(section.text)):
+				inText = append(inText, section)
 			}
 		}
 	}
-	return found
+	return slices.Concat(inTitle, inHeading, inText)
+}
+
+// searchPattern matches phrase at the start of a word. It also matches whole words that differ from
+// phrase only in spaces and hyphens, so that "healthcheck" finds "health checks". It returns nil if
+// there is nothing to search for.
+func searchPattern(phrase string) *regexp.Regexp {
+	var letters []string
+	for _, r := range phrase {
+		if r != ' ' && r != '-' {
+			letters = append(letters, regexp.QuoteMeta(string(r)))
+		}
+	}
+	if len(letters) == 0 {
+		return nil
+	}
+	pattern, _ := regexp.Compile(`[^a-z0-9](?:` + regexp.QuoteMeta(phrase) + `|` + strings.Join(letters, `[ -]?`) + `s?\b)`)
+	return pattern
+}
+
+// Warning returns the meaning of a warning's code, or "" if there is no such code.
+func Warning(code string) string {
+	page, _ := Page("warnings")
+	_, entry, _ := strings.Cut(page, "\n- `"+code+"`: ")
+	meaning, _, _ := strings.Cut(entry, "\n")
+	return meaning
 }
 
 func normalize(text string) string {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -18,7 +19,7 @@ func helpCommand() *cmdline.Command {
 		Synopsis: "[COMMAND | TOPIC]",
 		Summary:  "show this list, or help on a command or topic",
 		Description: "Lists all commands and topics, or prints the help on one of them. `peer COMMAND --help` is the same.\n" +
-			"Any other word lists the sections of the manual that mention it.\n`peer man` writes it all as man pages.",
+			"Any other word lists the sections of the manual that mention it, and a warning's code is explained.\n`peer man` writes it all as man pages.",
 		Group: groupSetup,
 		Args:  []cmdline.Arg{{Name: "COMMAND | TOPIC", Optional: true, Complete: completeHelpSubjects}, {Optional: true, Complete: completeHelpSubjects}},
 		Run: action(func(inv *invocation) error {
@@ -29,22 +30,15 @@ func helpCommand() *cmdline.Command {
 				_, err := io.WriteString(inv.Stdout, page)
 				return err
 			}
-			parent := ""
 			all := App().Commands
 			if cmdline.Find(all, inv.Args[0]) == nil {
-				printMentions(inv.Stdout, strings.Join(inv.Args, " "))
+				return searchManual(inv.Stdout, inv.Args)
 			}
+			parent := ""
 			var cmd *cmdline.Command
 			for _, word := range inv.Args {
 				cmd = cmdline.Find(all, word)
 				if cmd == nil {
-					if hint := commandHint(word); parent == "" && hint != "" {
-						return exit.Usagef("unknown command %q; %s", word, hint)
-					}
-					page := spell.Nearest(word, append(cmdline.Names(all), manual.Topics...))
-					if parent == "" && slices.Contains(manual.Topics, page) {
-						return exit.Usagef("unknown topic %q; did you mean %q?", word, "peer help "+page)
-					}
 					return cmdline.UnknownCommandError(parent, word, all)
 				}
 				parent = parent + word + " "
@@ -55,15 +49,44 @@ func helpCommand() *cmdline.Command {
 	}
 }
 
-// printMentions lists the sections of the manual that mention phrase, if there are any.
-func printMentions(w io.Writer, phrase string) {
+// searchManual prints what the manual has on words, the first of which is not a command. Its error
+// has the status exit.Usage even after a successful search, so that scripts can test for a command.
+func searchManual(w io.Writer, words []string) error {
+	phrase := strings.Join(words, " ")
+	if meaning := manual.Warning(phrase); meaning != "" {
+		fmt.Fprintf(w, "The warning code %s: %s\n\n", phrase, meaning)
+	}
 	var rows [][2]string
 	for _, section := range manual.Search(phrase) {
 		rows = append(rows, [2]string{"peer help " + section.Topic, section.Heading})
 	}
-	if len(rows) > 0 {
-		fmt.Fprintf(w, "These sections of the manual mention %q:\n%s\n", phrase, cmdline.Columns(rows))
+	kind, hint := helpHint(words[0])
+	if len(rows) == 0 {
+		if hint == "" {
+			return cmdline.UnknownCommandError("", words[0], nil)
+		}
+		return exit.Usagef("unknown %s %q; %s", kind, words[0], hint)
 	}
+	fmt.Fprintf(w, "These sections of the manual mention %q:\n%s\n", phrase, cmdline.Columns(rows))
+	if hint == "" {
+		return exit.WithCode(exit.Usage, nil)
+	}
+	return exit.WithCode(exit.Usage, errors.New(hint))
+}
+
+// helpHint returns advice on the command or topic that word may stand for, or "" for both results.
+func helpHint(word string) (kind, hint string) {
+	if hint := commandHint(word); hint != "" {
+		return "command", hint
+	}
+	all := App().Commands
+	if page := spell.Nearest(word, append(cmdline.Names(all), manual.Topics...)); slices.Contains(manual.Topics, page) {
+		return "topic", didYouMean("help " + page)
+	}
+	if command := cmdline.SuggestCommand(word, all); command != "" {
+		return "command", didYouMean(command)
+	}
+	return "", ""
 }
 
 // The headings of `peer help`.

@@ -281,15 +281,15 @@ func (a *App) unknownCommandError(name string) error {
 // name of their parent command and a space, or "".
 func UnknownCommandError(parent, name string, all []*Command) error {
 	text := fmt.Sprintf("unknown command %q", parent+name)
-	if s := suggestion(name, all); s != "" {
+	if s := SuggestCommand(name, all); s != "" {
 		text += fmt.Sprintf("; did you mean %q?", "peer "+parent+s)
 	}
 	return &UsageError{text: text}
 }
 
-// suggestion returns the command that was probably meant by name, or "". Users tend to run a
+// SuggestCommand returns the command that was probably meant by name, or "". Users tend to run a
 // suggestion unchecked, so a Disruptive command is never suggested for a typo.
-func suggestion(name string, all []*Command) string {
+func SuggestCommand(name string, all []*Command) string {
 	near := spell.Nearest(name, Names(all))
 	if cmd := Find(all, near); cmd == nil || cmd.Disruptive {
 		return ""
