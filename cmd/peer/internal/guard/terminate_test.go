@@ -92,7 +92,8 @@ func TestMainSignalSparesChildrenUntilTheStopIsWidened(t *testing.T) {
 				g.Extend(deadlines(time.Second, time.Second))
 				<-g.Done()
 			},
-			"", guard.Result{Code: 137, Signal: syscall.SIGKILL, Stopped: true, Killed: true},
+			"",
+			guard.Result{Code: 137, Signal: syscall.SIGKILL, Stopped: true, Killed: true},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
