@@ -1,6 +1,9 @@
 package agent
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestInsecureWarningSaysWhatOtherHostsCanDo(t *testing.T) {
 	const addr = "10.0.0.5:7980"
@@ -26,14 +29,14 @@ func TestInsecureWarningSaysWhatOtherHostsCanDo(t *testing.T) {
 	} {
 		c := &Config{HTTP: tt.http, Access: AccessConfig{UserGroup: tt.userGroup}}
 		c.HTTP.Insecure = true
-		got := ""
+		var texts []string
 		for _, w := range exposureWarnings(c, tt.addr) {
-			got += w.Text
+			texts = append(texts, w.Text)
 			if w.Code != "http_insecure" {
 				t.Errorf("%s: the warning's code = %q, want http_insecure", tt.name, w.Code)
 			}
 		}
-		if got != tt.want {
+		if got := strings.Join(texts, ""); got != tt.want {
 			t.Errorf("%s: the warning = %q, want %q", tt.name, got, tt.want)
 		}
 	}
