@@ -40,7 +40,7 @@ func main() { _ = run(context.Background()) }
 func TestFirstProgramOfEachOverviewCompiles(t *testing.T) {
 	slow.Full(t)
 	for _, pkg := range []string{"agent", "agent/api", "cluster", "lockclient"} {
-		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join("../..", pkg, "doc.go"), nil, parser.ParseComments)
+		file, err := parser.ParseFile(token.NewFileSet(), filepath.Join(pkg, "doc.go"), nil, parser.ParseComments)
 		if err != nil {
 			t.Fatal(err)
 		}
