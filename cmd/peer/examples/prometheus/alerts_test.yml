@@ -86,6 +86,15 @@ tests:
               runbook: peer help alerts
               runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerclustersplit
 
+  - name: two of ten agents are scraped, and they are on different sides of a split
+    interval: 1m
+    input_series:
+      - {series: 'peer_members{cluster="east", state="alive", instance="a"}', values: 10x9 7x10}
+      - {series: 'peer_members{cluster="east", state="alive", instance="b"}', values: 10x9 3x10}
+    promql_expr_test:
+      - {expr: &split 'count(ALERTS{alertname="PeerClusterSplit", alertstate="firing"})', eval_time: 9m}
+      - {expr: *split, eval_time: 14m, exp_samples: [{labels: '{}', value: 1}]}
+
   - name: one host loses packets
     interval: 1m
     input_series:
