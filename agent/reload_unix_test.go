@@ -93,9 +93,8 @@ func TestReloadAppliesEveryReloadableSetting(t *testing.T) {
 			},
 		},
 		"access.operator_group": {
-			before: "http: {socket: DIR/s}", after: "access: {operator_group: '61003'}", was: "403", is: "400",
+			after: "access: {operator_group: '61003'}", was: "403", is: "400",
 			see: func(a *agent.Agent, _ hclog.Logger) string {
-				os.Chmod(filepath.Dir(filepath.Dir(a.Socket())), 0o755)
 				return statusAsGroupMember(a, "POST", "http://localhost/v1/leave", "--unix-socket", a.Socket())
 			},
 		},
