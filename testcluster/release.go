@@ -26,6 +26,7 @@ var Releases = []Release{
 	{"v0.8.0", "2d08415dc71ae2e908ba78c1602d2900cc157a87"},
 	{"v0.9.0", "aa543d27f0cef1d7eb24b0e5d18ee268025bf9d1"},
 	{"v0.10.0", "b077b3134727bab186abc9f1bb2f6498a00dbfbb"},
+	{"v0.11.0", "f8c9cceb14f63b239f9b7c46cb88a4bb672b8565"},
 }
 
 // LastRelease returns the newest release. Tests upgrade from it and roll back to it.
