@@ -61,6 +61,11 @@ type Config[T any] struct {
 	// SlowStart is how long a new peer's weight takes to grow from 10 % to 100 %. It does
 	// not apply to the peers of the first Set, or to picks by key. Default: 0, no slow start.
 	SlowStart time.Duration
+
+	// Sticky keeps a key with its peer under ByKey however busy that peer is, as sessions need.
+	// Other policies ignore it. Default: a busy peer's keys overflow to the next peer; see
+	// [Selector.NextFor].
+	Sticky bool
 }
 
 func (c Config[T]) withDefaults() Config[T] {

@@ -14,7 +14,7 @@ import (
 // If callers use [Selector.Take] with Want.Key, the load is bounded: when a peer has more
 // than 5/4 of its share of the requests in flight, further requests for its keys go to the
 // next peer, unless that peer has a clearly higher failure rate. So one busy key does not
-// overload one peer.
+// overload one peer. Config.Sticky turns the bound off.
 func (s *Selector[T]) NextFor(key string) (T, error) {
 	if s.policy != ByKey || key == "" {
 		return s.Next()
@@ -42,7 +42,8 @@ func (s *Selector[T]) peerForKey(r *ring[T], key string, exclude []string) int {
 	}
 	owner := r.keys.owner(key)
 	load := s.load.Load()
-	ownerHasCapacity := load <= 0 || r.hasCapacity(owner, load)
+	sticky := s.roster.cfg.Sticky
+	ownerHasCapacity := load <= 0 || sticky || r.hasCapacity(owner, load)
 	if len(exclude) == 0 && ownerHasCapacity {
 		return owner
 	}
@@ -53,7 +54,7 @@ func (s *Selector[T]) peerForKey(r *ring[T], key string, exclude []string) int {
 		if r.excludes(i, exclude) {
 			continue
 		}
-		if r.hasCapacity(i, load) {
+		if sticky || r.hasCapacity(i, load) {
 			// A busy peer is better than an idle one that fails clearly more requests.
 			if overloaded >= 0 && s.roster.failsMore(r.places[i].seat, r.places[overloaded].seat) {
 				return overloaded

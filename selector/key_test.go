@@ -339,3 +339,17 @@ func TestMissingOrUnusedKeyGivesRoundRobin(t *testing.T) {
 		}
 	}
 }
+
+func TestStickyKeyStaysWithABusyPeer(t *testing.T) {
+	s := selector.New(selector.Config[string]{ID: itself, Policy: selector.ByKey, Sticky: true})
+	s.Set(names("p", 6))
+	for _, exclude := range [][]string{nil, {owners(t, s, []string{"anna"})["anna"]}} {
+		want := selector.Want{Key: "anna", Exclude: exclude}
+		idle, _ := byKey("other", names("p", 6)).Take(want)
+		for inFlight := range 100 {
+			if got, err := s.Take(want); err != nil || got.Peer != idle.Peer {
+				t.Fatalf("Take without %v, with %d in flight = %s, %v; want %s", exclude, inFlight, got.Peer, err, idle.Peer)
+			}
+		}
+	}
+}

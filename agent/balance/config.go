@@ -67,6 +67,12 @@ type Config struct {
 	// that time the Watch ignores responses in which known peers are missing. Negative: no delay.
 	// Default: 3 s.
 	Settle time.Duration
+
+	// Sticky keeps a key with its instance under ByKey however busy that instance is, as sessions
+	// need. The key still moves while its instance fails or is out of rotation, and for a retry or a
+	// hedged request. Callers with different subsets or zones can disagree. Other policies ignore
+	// Sticky. Default: a busy instance's keys overflow to other instances, which suits caches.
+	Sticky bool
 }
 
 func (c Config) withDefaults() Config {

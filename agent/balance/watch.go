@@ -85,6 +85,7 @@ func (c Config) selectorConfig() selector.Config[*Peer] {
 		ID:      (*Peer).id,
 		Seed:    c.Seed,
 		Policy:  c.Policy,
+		Sticky:  c.Sticky,
 		Weight:  func(p *Peer) int { return max(p.Weight, 1) },
 		Standby: (*Peer).hasWarning,
 		RTT: func(p *Peer) time.Duration {
