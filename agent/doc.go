@@ -19,6 +19,9 @@
 //	}
 //	defer client.Close()
 //
+// Give your own HTTP server its own ServeMux. The agent uses Prometheus's client, which imports
+// package expvar, and that publishes your command line at /debug/vars on [net/http.DefaultServeMux].
+//
 // # Where to start
 //
 //   - Begin with [DefaultConfig], or with [ReadConfig] to read peer.yaml and the environment as the

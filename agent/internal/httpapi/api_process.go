@@ -4,12 +4,12 @@ import (
 	"cmp"
 	"context"
 	"net/http"
-	"net/http/pprof"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/profiler"
 )
 
 // Process gives access to the agent's settings, log and profiles.
@@ -104,25 +104,13 @@ func (a processAPI) logs(r *request) (any, error) {
 	return out, nil
 }
 
-// profile serves net/http/pprof, only on the unix socket and only if http.pprof is set, because
+// profile serves Go's profiles, only on the unix socket and only if http.pprof is set, because
 // a profile reveals the contents of the process's memory.
 func (a processAPI) profile(r *request) (any, error) {
 	if !r.conn().IsUnixSocket() || !a.process.ProfilingEnabled() {
 		return nil, api.KindNotAllowed.Problem("profiles are served only on the unix socket, and only if http.pprof is true",
 			"set http.pprof, reload, and use curl --unix-socket")
 	}
-	r.w.Header().Del("Content-Security-Policy") // it would block the scripts of pprof's pages
-	switch name := r.PathValue("profile"); name {
-	case "":
-		pprof.Index(r.w, r.Request)
-	case "profile":
-		pprof.Profile(r.w, r.Request)
-	case "trace":
-		pprof.Trace(r.w, r.Request)
-	case "symbol":
-		pprof.Symbol(r.w, r.Request)
-	default:
-		pprof.Handler(name).ServeHTTP(r.w, r.Request)
-	}
+	profiler.Serve(r.w, r.Request, r.PathValue("profile"))
 	return nil, nil
 }
