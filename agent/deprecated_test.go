@@ -183,3 +183,16 @@ func TestDeprecatedLockMethodsStillWork(t *testing.T) {
 	_, err = a.Lock(ctx, "x")
 	wantKind(t, "a free lock", err, api.KindNoLock)
 }
+
+func TestHoldLockReleasesTheLockIfItsCallbackPanics(t *testing.T) {
+	t.Parallel()
+	a := start(t, func(c *agent.Config) { c.Redis.URL = "redis://" + testredis.StartEmbedded(t).Addr() })
+	func() {
+		defer func() { _ = recover() }()
+		err := a.HoldLock(t.Context(), "demo", api.LockRequest{}, func(api.HoldEvent) error { panic("bug") })
+		t.Errorf("HoldLock = %v, want a panic", err)
+	}()
+	if l, err := tcpClient(t, a).Lock(t.Context(), "demo"); l.Holder != nil {
+		t.Errorf("Lock = %+v, %v; want no holder", l, err)
+	}
+}

@@ -47,18 +47,31 @@ func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Opt
 		err = ErrClosed
 	default:
 		defer c.store.tasks.End()
-		c.requests.add(r)
 		var l *Lock
-		if l, err = c.obtain(ctx, r); err == nil {
+		l, withdrawn, err = c.obtainOrWithdraw(ctx, r)
+		if err == nil {
 			return l, nil
+		}
+		err = c.explainDeadline(ctx, r, err)
+	}
+	return nil, acquireError{err, withdrawn}
+}
+
+// obtainOrWithdraw is like obtain, but leaves no trace of r unless it gets the lock. That includes a
+// panic in the caller's OnWait or OnRetry.
+func (c *Client) obtainOrWithdraw(ctx context.Context, r *request) (l *Lock, withdrawn <-chan struct{}, err error) {
+	c.requests.add(r)
+	defer func() {
+		if l != nil && err == nil {
+			return
 		}
 		c.requests.remove(r)
 		if r.mayBeInRedis {
 			withdrawn = c.store.withdrawRequest(&r.Request, 0)
 		}
-		err = c.explainDeadline(ctx, r, err)
-	}
-	return nil, acquireError{err, withdrawn}
+	}()
+	l, err = c.obtain(ctx, r)
+	return l, nil, err
 }
 
 // acquireError wraps the error of a failed acquisition, and adds the name of the operation.

@@ -35,7 +35,7 @@ func Temporary(err error) bool {
 // leadership is lost. In that case lead must return, and Elect competes again. If lead
 // returns by itself, Elect returns its error and another client is elected. If ctx is
 // done, Elect returns its cause. While Redis or its replicas cannot be reached, it tries
-// again; it returns errors that waiting does not fix.
+// again; it returns errors that waiting does not fix. If lead panics, Elect releases the lock.
 //
 // Two leaders can overlap only where two holders of a lock can, see the package documentation. The
 // protected resource can reject the older leader's writes by their fencing token (Lock.Fence).
@@ -65,9 +65,9 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 			return fmt.Errorf("elect for %q: %w", name, err)
 		}
 		attempt = 0
-		err = l.run(ctx, lead)
-		if ctx.Err() != nil || l.Err() == nil || !errors.Is(l.Err(), ErrLost) {
-			return errors.Join(cmp.Or(err, context.Cause(ctx)), l.releaseAfterRun(ctx))
+		lost, err := l.runTerm(ctx, lead)
+		if !lost {
+			return err
 		}
 		c.cfg.Logger.Warn("leadership lost; campaigning again", "lock", name, "fence", l.fence, "err", l.Err())
 		// Wait, because the cause of the loss may still exist.
@@ -75,6 +75,18 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 			return fmt.Errorf("elect for %q: %w", name, cmp.Or(context.Cause(ctx), ErrClosed))
 		}
 	}
+}
+
+// runTerm runs lead, and reports whether Elect should campaign again because l was lost. Otherwise
+// it releases l, even if lead panics or ends its goroutine, and returns Elect's result.
+func (l *Lock) runTerm(ctx context.Context, lead func(context.Context, *Lock) error) (lost bool, err error) {
+	defer func() {
+		lost = ctx.Err() == nil && errors.Is(l.Err(), ErrLost)
+		if !lost {
+			err = errors.Join(cmp.Or(err, context.Cause(ctx)), l.releaseAfterRun(ctx))
+		}
+	}()
+	return false, l.run(ctx, lead)
 }
 
 // run calls f with a context that is cancelled when ctx is done, or l is lost or released.

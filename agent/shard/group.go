@@ -177,7 +177,7 @@ func (g *Group) start(ctx context.Context) error {
 	}
 	engine.Locker, engine.Publisher = toElectorLocker(cfg.Locks)
 	if cfg.Check != nil {
-		engine.Check = &elector.Check{Probe: cfg.Check, Interval: elector.CheckInterval(cfg.CheckInterval, cfg.FailoverAfter), FailAfter: cfg.FailoverAfter}
+		engine.Check = &elector.Check{Probe: g.check, Interval: elector.CheckInterval(cfg.CheckInterval, cfg.FailoverAfter), FailAfter: cfg.FailoverAfter}
 	}
 	g.candidate, err = elector.Start(ctx, engine)
 	return err
@@ -206,11 +206,15 @@ func (g *Group) run(ctx context.Context, term elector.Term) elector.Result {
 	fence := term.Lock.Fence()
 	g.cfg.Logger.Debug("acquired the shard", "shard", term.Shard, "fence", fence)
 	run := g.history.begin(term)
-	err := g.cfg.Run(ctx, Shard{Index: term.Shard, Fence: fence, Lock: term.Lock})
+	err := catchGoexit(func() error { return g.cfg.Run(ctx, Shard{Index: term.Shard, Fence: fence, Lock: term.Lock}) })
 	result := resultOf(ctx, term, err)
 	run.End(finalReport(ctx, term, result.Outcome))
 	run.Submit()
 	return result
+}
+
+func (g *Group) check(ctx context.Context, shard int) error {
+	return catchGoexit(func() error { return g.cfg.Check(ctx, shard) })
 }
 
 // resultOf says how a term has ended whose call of Config.Run has returned err.

@@ -56,6 +56,11 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 	if err != nil {
 		return err
 	}
+	defer func() {
+		if l.Err() == nil { // send has panicked, or ended its goroutine
+			t.releaseQuietly(lease)
+		}
+	}()
 	sentDeadline := l.Deadline()
 	sentReason := ""
 	err = context.Cause(ctx)
@@ -174,11 +179,11 @@ func (t *Table) waitWithEvents(
 		status.Reason = text.OneLine(err)
 		emitStatus()
 	}))
+	defer repeat.Stop()
 	l, err := t.getLock(ctx, u, name, q, opts...)
 	mu.Lock()
 	defer mu.Unlock()
 	status.Type = ""
-	repeat.Stop()
 	if err == nil && ctx.Err() != nil {
 		t.releaseQuietly(l) // the client had gone before it got the lock
 		err = context.Cause(ctx)
