@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/recorder"
 	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -64,6 +65,14 @@ func release(held Hold, limit time.Duration, history *recorder.Recorder, retryin
 	case <-time.After(timeout):
 	}
 	return err
+}
+
+// AwaitRelease gives a release that has timed out more time, because exiting would drop it. Together
+// with ReleaseTimeout, the wait covers a Redis stall of 2.5 seconds.
+func AwaitRelease(held Hold) {
+	if errors.Is(held.Err(), lockclient.ErrReleased) {
+		retry.WaitAtMost(restart.RedisWindow, func() { _ = held.Release(context.Background()) }) // waits for the first
+	}
 }
 
 // RepeatRelease sends a failed release to the agent again, because an agent that has restarted knows

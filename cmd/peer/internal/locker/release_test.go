@@ -70,3 +70,17 @@ func TestSecondReleaseDoesNotWaitForAHungRedis(t *testing.T) {
 		}
 	})
 }
+
+func TestAwaitReleaseOutlastsAStallButNotAFreeze(t *testing.T) {
+	for stall, want := range map[time.Duration]time.Duration{1900 * time.Millisecond: 1900 * time.Millisecond, time.Minute: 2 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), stall)
+			defer cancel()
+			began := time.Now()
+			AwaitRelease(unresponsiveHold{answer: ctx.Done(), err: lockclient.ErrReleased})
+			if took := time.Since(began); took != want {
+				t.Errorf("AwaitRelease took %v in a stall of %v, want %v", took, stall, want)
+			}
+		})
+	}
+}

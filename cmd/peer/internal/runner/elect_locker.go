@@ -83,9 +83,12 @@ type electedLock struct {
 	locks   *locker.Shared
 }
 
-// Release releases the lock, unless Attempt.Run has done so.
+// Release releases the lock, unless Attempt.Run has done so. It waits longer than `peer lock` does,
+// because a dropped release leaves the election without a leader until the lock expires.
 func (l *electedLock) Release(context.Context) error {
 	defer l.locks.Unref()
 	defer l.attempt.Close()
-	return l.locks.Release(l.Hold)
+	err := l.locks.Release(l.Hold)
+	locker.AwaitRelease(l.Hold)
+	return err
 }
