@@ -100,7 +100,7 @@ type Config struct {
 	Rand io.Reader
 
 	files  *backend.Files                                      // the password and certificate files
-	lookup func(context.Context, string) ([]netip.Addr, error) // how Dial resolves names; for tests
+	lookup func(context.Context, string) ([]netip.Addr, error) // resolves names for Dial; for tests
 }
 
 func (c Config) withDefaults() Config {
@@ -213,9 +213,7 @@ func (c Config) backend() backend.Config {
 	}
 	if b.Dial == nil {
 		b.Dial = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
-		b.Lookup = func(ctx context.Context, host string) ([]netip.Addr, error) {
-			return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-		}
+		b.Lookup = backend.LookupHost
 	}
 	return b
 }

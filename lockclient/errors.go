@@ -199,7 +199,7 @@ func (c *Client) timeoutError(err error) error {
 	if _, explained := errors.AsType[*backend.Error](err); explained {
 		return asUnavailable(err, "")
 	}
-	return asUnavailable(&backend.Error{Addr: c.store.Addr, Cause: backend.CauseTimeout, Fix: backend.TimeoutFix, Err: err}, "")
+	return asUnavailable(&backend.Error{Addr: c.store.Addr, Cause: backend.CauseTimeout, Fix: c.store.TimeoutFix(), Err: err}, "")
 }
 
 var errForeign = errors.New("the lock's key holds another program's value")

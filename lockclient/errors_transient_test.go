@@ -250,3 +250,27 @@ func TestPingsContinueAfterUnansweredWriteProbe(t *testing.T) {
 		}
 	})
 }
+
+func TestSilentNameServerIsNamedHoweverLongTheCallerWaits(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		for _, url := range []string{"redis://db.test", "redis+sentinel://db.test/main", "redis+cluster://db.test"} {
+			for _, wait := range []time.Duration{3 * time.Second, time.Minute} {
+				c := w.Client("a", func(cfg *lockclient.Config) {
+					cfg.URL = url
+					cfg.SetLookup(func(ctx context.Context, host string) ([]netip.Addr, error) {
+						<-ctx.Done()
+						return nil, &net.DNSError{Err: "i/o timeout", Name: host, IsTimeout: true}
+					})
+				})
+				ctx, cancel := context.WithTimeout(t.Context(), wait)
+				_, err := c.Acquire(ctx, "demo")
+				cancel()
+				for what, err := range map[string]error{"Acquire": err, "LastError": c.Stats().LastError} {
+					if err == nil || !strings.Contains(err.Error(), "DNS") {
+						t.Errorf("%s after at most %v: %s = %v, want advice on DNS", url, wait, what, err)
+					}
+				}
+			}
+		}
+	})
+}

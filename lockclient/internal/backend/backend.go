@@ -42,7 +42,7 @@ type Config struct {
 	TLS        *tls.Config // replaces the certificates in Files
 	Files      *Files
 	Dial       func(ctx context.Context, network, addr string) (net.Conn, error)
-	// Lookup resolves a host name as Dial does. It is nil if Dial's resolver is unknown.
+	// Lookup resolves host names for Dial. If it is nil, Dial gets the names.
 	Lookup  func(ctx context.Context, host string) ([]netip.Addr, error)
 	Timeout time.Duration // how long to wait for a reply
 

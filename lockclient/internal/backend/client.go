@@ -39,7 +39,7 @@ func clientOptions(cfg Config) (*redis.UniversalOptions, error) {
 	opt.Protocol = 2 // RESP3 has nothing that is used here, and is slower to parse
 	opt.MaxRetries = -1
 	opt.DialerRetries = 1
-	opt.DialTimeout = 2 * dialTimeout // a dial of the primary may first have to ask the Sentinels
+	opt.DialTimeout = 2 * (lookupTimeout + dialTimeout) // a dial of the primary may first have to ask the Sentinels
 	opt.ReadTimeout = cfg.Timeout
 	opt.WriteTimeout = cfg.Timeout
 	opt.PoolTimeout = cfg.Timeout

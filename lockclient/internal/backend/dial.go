@@ -15,6 +15,7 @@ import (
 )
 
 const (
+	// dialTimeout bounds connecting and the TLS handshake, after the host name has been resolved.
 	dialTimeout = 5 * time.Second
 	// lookupInterval is how often the names of open connections are resolved again. Managed Redis
 	// services point a DNS name at a new server in a failover or an upgrade, and the old server may
@@ -24,10 +25,11 @@ const (
 
 // A dialer opens the connections of a client that was made from a URL, and can close them.
 type dialer struct {
-	lifetime context.Context
-	cfg      *Config
-	tls      *tls.Config // nil without TLS
-	limiter  dialLimiter
+	lifetime  context.Context
+	cfg       *Config
+	tls       *tls.Config // nil without TLS
+	limiter   dialLimiter
+	resolving atomic.Int32 // the number of dials that are waiting for DNS
 
 	mu      sync.Mutex
 	sockets map[*socket]bool
@@ -90,9 +92,13 @@ func (d *dialer) openLimited(ctx context.Context, to target) (net.Conn, error) {
 
 // open returns a connection, with TLS if the URL says so. Its error is a *dialError.
 func (d *dialer) open(ctx context.Context, to target) (net.Conn, error) {
+	addrs, err := d.resolve(ctx, to)
+	if err != nil {
+		return nil, &dialError{addr: to.addr, announcer: to.announcer, err: err}
+	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	raw, err := d.cfg.Dial(ctx, to.network, to.addr)
+	raw, err := dialAny(ctx, d.cfg.Dial, to.network, addrs)
 	if err != nil {
 		return nil, &dialError{addr: to.addr, announcer: to.announcer, err: err}
 	}
@@ -177,9 +183,7 @@ func (d *dialer) reresolveLoop() {
 			}
 			addrs, asked := answers[s.host]
 			if !asked {
-				ctx, cancel := context.WithTimeout(d.lifetime, dialTimeout)
-				addrs, _ = d.cfg.Lookup(ctx, s.host)
-				cancel()
+				addrs, _ = d.lookup(d.lifetime, s.host)
 				answers[s.host] = addrs
 			}
 			return len(addrs) > 0 && !slices.ContainsFunc(addrs, func(a netip.Addr) bool { return remote.IP.Equal(a.AsSlice()) })

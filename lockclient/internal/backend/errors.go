@@ -37,8 +37,11 @@ const (
 	CauseOther       = "other"
 )
 
-// TimeoutFix is the advice to the operator for CauseTimeout.
-const TimeoutFix = "check the network and the load of that host"
+// The advice to the operator if Redis does not respond, and if DNS does not.
+const (
+	timeoutFix = "check the network and the load of that host"
+	dnsFix     = "the name was not resolved: check this host's DNS servers"
+)
 
 // An Error describes why Redis did not carry out a command. Its message contains only the failure,
 // without Addr and Fix.
@@ -124,7 +127,7 @@ func classifyError(addr string, err error) error {
 		e.notExecuted = true
 	case errors.Is(err, context.DeadlineExceeded), timeout != nil && timeout.Timeout():
 		e.Cause = CauseTimeout
-		e.Fix = TimeoutFix
+		e.Fix = timeoutFix
 	case errors.Is(err, errRetired):
 		e.Cause = CauseCut
 		e.notExecuted = true
@@ -132,6 +135,9 @@ func classifyError(addr string, err error) error {
 		e.Cause = CauseCut
 		e.Fix = "Redis or a proxy closed the connection"
 		e.broken = !e.notExecuted
+	}
+	if dns != nil && !dns.IsNotFound {
+		e.Fix = dnsFix
 	}
 	return e
 }
@@ -164,7 +170,7 @@ func (d *dialError) classify() error {
 	e.broken = false
 	_, otherName := errors.AsType[x509.HostnameError](d.err)
 	switch {
-	case e.replied:
+	case e.replied, e.Fix == dnsFix:
 	case !d.handshake && d.announcer != "":
 		e.Fix = d.announcer + " this address: it must be up, and reachable from this host"
 	case !d.handshake:

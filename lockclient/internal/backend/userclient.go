@@ -134,7 +134,11 @@ func userClientAddrAndDB(rdb redis.UniversalClient) (addr string, db int) {
 // from a disconnected Backend.
 func (b *Backend) classifyError(addr string, err error) error {
 	if b.cfg.Redis == nil || !errors.Is(err, redis.ErrClosed) {
-		return classifyError(addr, err)
+		err = classifyError(addr, err)
+		if e, ok := errors.AsType[*Error](err); ok && e.Fix == timeoutFix {
+			e.Fix = b.TimeoutFix()
+		}
+		return err
 	}
 	return &Error{
 		Addr: addr, Cause: CauseOther, Action: Final, Err: errors.Join(ErrClosed, redis.ErrClosed),
