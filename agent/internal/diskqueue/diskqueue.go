@@ -18,8 +18,9 @@ var ErrTimeout = errors.New("the disk does not answer")
 // thread. The zero value is ready to use.
 type Queue struct {
 	once    sync.Once
-	slot    chan struct{} // a semaphore, held while an operation runs
-	overdue atomic.Bool   // the last operation has exceeded its limit
+	slot    chan struct{}             // a semaphore, held while an operation runs
+	overdue atomic.Bool               // the last operation has exceeded its limit
+	began   atomic.Pointer[time.Time] // of the running operation, if any
 }
 
 // Do runs f and returns its error, or ErrTimeout after limit. If an earlier operation has
@@ -42,6 +43,8 @@ func (q *Queue) Do(limit time.Duration, f func() error) error {
 	done := make(chan error, 1)
 	go func() {
 		defer func() { <-q.slot }()
+		q.began.Store(new(time.Now()))
+		defer q.began.Store(nil)
 		done <- f()
 	}()
 	select {
@@ -51,4 +54,10 @@ func (q *Queue) Do(limit time.Duration, f func() error) error {
 		q.overdue.Store(true)
 		return ErrTimeout
 	}
+}
+
+// IsStuck reports whether an operation has been running for at least Timeout.
+func (q *Queue) IsStuck() bool {
+	began := q.began.Load()
+	return began != nil && time.Since(*began) >= Timeout
 }
