@@ -49,6 +49,9 @@ func (mon *monitor) start() {
 		}
 	}
 	mon.dataDir.Dir = c.DataDir
+	mon.dataDir.WriteIsStuck = func() bool {
+		return mon.membership.registry.WriteIsStuck() || mon.membership.recent.WriteIsStuck()
+	}
 	mon.doctor = doctor.Start(c)
 }
 

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
 	"github.com/peerhq/peer/testcluster/memfs"
 	"github.com/peerhq/peer/testcluster/testenv"
@@ -240,4 +241,28 @@ func TestJoinNeedsTheRightGossipKey(t *testing.T) {
 			}
 		}
 	}, realInCI(allWorlds))
+}
+
+func TestStatusWarnsWhileAWriteIsStuck(t *testing.T) {
+	testcluster.Virtual(t, func(w *World) {
+		disk := new(memfs.FS)
+		n := w.Start(Spec{Name: "p0", FS: disk})
+		expectWarning := func(when string, want bool) {
+			s, err := n.Client().Status(w.Context())
+			got := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == "data_dir" })
+			if err != nil || got != want {
+				w.Errorf("%s: warnings = %v, %v; want one about data_dir = %v", when, s.Warnings, err, want)
+			}
+		}
+		w.Sleep(time.Minute)
+		disk.Delay(8 * time.Second)
+		expectWarning("before any write", false)
+		if err := n.Client().Register(w.Context(), "web", api.Registration{Port: 80}); err == nil {
+			w.Error("Register succeeded, want a timeout")
+		}
+		disk.Delay(0)
+		expectWarning("during the write", true)
+		w.Sleep(6 * time.Second)
+		expectWarning("after the write", false)
+	})
 }

@@ -24,10 +24,12 @@ const (
 // A DataDirProbe tests on demand whether the data dir is writable, so an idle agent writes nothing.
 type DataDirProbe struct {
 	Dir string // if empty, nothing is tested
+	// WriteIsStuck, if set, reports whether one of the agent's own writes hangs. The test reaches only
+	// the page cache, so it does not notice a disk that never syncs.
+	WriteIsStuck func() bool
 
 	disk    diskqueue.Queue
-	expires time.Time                 // of warning; guarded by disk
-	started atomic.Pointer[time.Time] // of the test in progress, if any
+	expires time.Time // of warning; guarded by disk
 	warning atomic.Pointer[api.Warning]
 }
 
@@ -38,19 +40,20 @@ func (p *DataDirProbe) Warning() *api.Warning {
 }
 
 func (p *DataDirProbe) probe(write func() error) *api.Warning {
+	if p.WriteIsStuck != nil && p.WriteIsStuck() {
+		return dataDirWarning(cmp.Or(p.Dir, "data_dir"), diskqueue.ErrTimeout)
+	}
 	if p.Dir == "" {
 		return nil
 	}
 	_ = p.disk.Do(dataDirProbeWait, func() error {
 		if time.Now().After(p.expires) {
-			p.started.Store(new(time.Now()))
 			p.warning.Store(dataDirWarning(p.Dir, write()))
-			p.started.Store(nil)
 			p.expires = time.Now().Add(dataDirProbeTTL)
 		}
 		return nil
 	})
-	if started := p.started.Load(); started != nil && time.Since(*started) >= diskqueue.Timeout {
+	if p.disk.IsStuck() {
 		return dataDirWarning(p.Dir, diskqueue.ErrTimeout)
 	}
 	return p.warning.Load()

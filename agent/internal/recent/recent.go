@@ -71,6 +71,9 @@ func (t *Tracker) MayReturn(q api.NextQuery) bool {
 	return t.previous == nil || t.previous.matches(q)
 }
 
+// WriteIsStuck reports whether a write of the file hangs. It is safe for concurrent use.
+func (t *Tracker) WriteIsStuck() bool { return t.file != nil && t.file.queue.IsStuck() }
+
 // Start follows c until Stop or Kill is called.
 func (t *Tracker) Start(c Catalog) {
 	ctx, cancel := context.WithCancel(context.Background())
