@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// drainPollInterval is the time between two queries for running work. Each query lists all locks.
+	// drainPollInterval is the time between two queries for running work.
 	drainPollInterval = 500 * time.Millisecond
 	// drainQueryTimeout bounds each query of --until-stopped. Without that flag there is a single
 	// query after --wait, bounded by drainFinalQueryTimeout. That timeout is short, because the
@@ -57,8 +57,13 @@ func (w *drainWaiter) wait() error {
 	limit := w.inv.Duration("wait")
 	end := time.Now().Add(limit)
 	shown := ""
+	var running []string
 	for {
-		running, err := w.runningWork(drainQueryTimeout)
+		var err error
+		running = w.stillHeld(running)
+		if len(running) == 0 {
+			running, err = w.runningWork(drainQueryTimeout)
+		}
 		if err == nil && len(running) == 0 {
 			w.noteRemainingLocks()
 			return nil
@@ -87,6 +92,22 @@ func (w *drainWaiter) wait() error {
 			return w.inv.Err()
 		}
 	}
+}
+
+// stillHeld returns those of the named locks that the host is known to hold. Unlike runningWork, it
+// does not scan Redis, so a slow stop costs no more scans than a quick one.
+func (w *drainWaiter) stillHeld(names []string) []string {
+	inv, cancel := w.withTimeout(drainFinalQueryTimeout)
+	defer cancel()
+	c, err := inv.locator.Client()
+	if err != nil {
+		return nil
+	}
+	defer c.Close()
+	return slices.DeleteFunc(names, func(name string) bool {
+		l, err := c.Lock(inv, name)
+		return err != nil || !w.holds(l)
+	})
 }
 
 // noteRemainingLocks names the work on a drained host that ignores drains: jobs, and leaders that do
