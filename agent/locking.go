@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/leases"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/scanning"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -102,8 +103,13 @@ func (b historyBackend) RecordRun(ctx context.Context, name string, r api.RunRep
 // to discover elections that exist only in Redis.
 const maxListedLocks = 10_000
 
+// scanIdleTimeout ends a scan to which Redis has stopped responding, as in GET /v1/locks.
+const scanIdleTimeout = 25 * time.Second
+
 // list returns the locks in Redis, including the internal locks of elections.
-func (lk *locking) list(ctx context.Context) ([]api.Lock, error) {
+func (lk *locking) list(ctx context.Context, onReply func()) ([]api.Lock, error) {
+	ctx, cancel := lockinfo.ListingContext(scanning.InBackground(ctx), scanIdleTimeout, func(int) { onReply() })
+	defer cancel()
 	infos, next, err := lk.client.Page(ctx, "", maxListedLocks)
 	locks := make([]api.Lock, len(infos))
 	for i, info := range infos {

@@ -15,6 +15,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/scanning"
 	"github.com/peerhq/peer/internal/warning"
 )
 
@@ -82,8 +83,11 @@ func (mon *monitor) Status(ctx context.Context) api.Status {
 
 // statusWithoutDisk is Status without the test of the data dir. `peer doctor` runs its own test, and
 // another member's doctor would turn the warning into a finding, and so into its exit status.
-func (mon *monitor) statusWithoutDisk(context.Context) api.Status {
+func (mon *monitor) statusWithoutDisk(ctx context.Context) api.Status {
 	scanners := max(mon.membership.cluster.View().Count(cluster.Alive), 1)
+	if scanning.IsSkipped(ctx) {
+		scanners = 0
+	}
 	return mon.buildStatus(mon.locks.readRedisView(statusScanWait, scanners))
 }
 

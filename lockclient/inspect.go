@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/peerhq/peer/internal/scanning"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
@@ -90,8 +91,8 @@ func infoOf(name string, s script.State) Info {
 }
 
 // List returns all locks that are held or waited for, sorted by name. It scans the keys
-// of the whole Redis in steps, which blocks no other client, and reads 200 locks in each
-// round trip. See WithProgress.
+// of the whole Redis in steps, each of which delays other clients by 5 to 10 ms, and reads 200
+// locks in each round trip. See WithProgress.
 func (c *Client) List(ctx context.Context) ([]Info, error) {
 	infos, _, err := c.Page(ctx, "", math.MaxInt)
 	return infos, err
@@ -145,7 +146,11 @@ func (c *Client) scanNames(ctx context.Context, after string) (names []string, s
 	if hookPrefix != "" {
 		pattern = "*" + pattern
 	}
-	for keys, err := range c.store.Scan(ctx, c.cfg.Prefix, pattern) {
+	step := backend.ScanStep
+	if scanning.IsInBackground(ctx) {
+		step = c.store.SmallScanStep(ctx)
+	}
+	for keys, err := range c.store.Scan(ctx, c.cfg.Prefix, pattern, step) {
 		if err != nil && scanned > 0 && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			return nil, 0, fmt.Errorf("%w after about %d keys: listing locks scans all keys of the database, "+
 				"so ask for one lock by its name, or give the locks a database of their own", err, scanned)
@@ -158,7 +163,7 @@ func (c *Client) scanNames(ctx context.Context, after string) (names []string, s
 				names = append(names, name)
 			}
 		}
-		scanned += backend.ScanStep
+		scanned += step
 		reportProgress(ctx, scanned)
 	}
 	slices.Sort(names)

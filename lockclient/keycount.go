@@ -38,7 +38,7 @@ func (c *Client) countKeys(ctx context.Context) *KeyCount {
 	var count KeyCount
 	var sample []backend.Command
 	began := time.Now()
-	for keys, err := range c.store.Scan(ctx, c.cfg.Prefix, "*") {
+	for keys, err := range c.store.Scan(ctx, c.cfg.Prefix, "*", backend.ScanStep) {
 		if err != nil {
 			return nil
 		}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/scanning"
 )
 
 // ErrUnsettled means that the agent answers but may not know the whole cluster: it has
@@ -31,7 +32,7 @@ type FollowOptions struct {
 	Settle time.Duration
 	// OnAgent, if not nil, is called with the agent's status before the first list, and again
 	// after each restart of the agent. If it returns an error, the error is yielded and the
-	// read is retried.
+	// read is retried. Unlike a follower without OnAgent, this can make the agent scan Redis.
 	OnAgent func(context.Context, Status) error
 }
 
@@ -260,6 +261,9 @@ func (f *follower[T]) identifyAgent(ctx context.Context) error {
 }
 
 func (f *follower[T]) status(ctx context.Context) (Status, error) {
+	if f.opts.OnAgent == nil { // the follower itself needs only the instance id
+		ctx = scanning.Skip(ctx)
+	}
 	st, err := f.client.Status(ctx)
 	if err == nil && (st.Schema != SchemaStatus || st.Node.Instance == "") {
 		err = f.client.foreign("a status without an instance")

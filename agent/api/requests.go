@@ -13,6 +13,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/peerhq/peer/internal/scanning"
 )
 
 // joinExtra is how much longer than other requests a join may take: it dials other hosts.
@@ -276,6 +278,9 @@ func (c *Client) send(ctx context.Context, method, path string, query url.Values
 	}
 	req.Header.Set("Accept", accept)
 	req.Header.Set("User-Agent", "peer-client")
+	if path == "/v1/status" && scanning.IsSkipped(ctx) {
+		req.Header.Set(scanning.SkipHeader, "1")
+	}
 	if method != http.MethodGet && method != http.MethodHead {
 		req.Header.Set("Content-Type", "application/json")
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/scanning"
 )
 
 // A follower holds the state of the goroutine that long-polls the local agent. It applies each
@@ -24,6 +25,7 @@ type follower struct {
 
 // follow updates the view until ctx is done.
 func (w *Watch) follow(ctx context.Context) {
+	ctx = scanning.Skip(ctx) // onAgent needs only the name and the instance id
 	f := follower{Watch: w, homeZone: w.cfg.Home}
 	opts := api.FollowOptions{Wait: w.cfg.Wait, Settle: w.cfg.Settle, OnAgent: f.onAgent}
 	if w.cfg.Service == "" {

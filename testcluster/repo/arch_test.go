@@ -66,7 +66,7 @@ var importRules = []struct {
 		func(e importEdge) bool {
 			for _, dir := range []string{"cluster", "selector", "lockclient"} {
 				if e.inDir(dir) {
-					return e.imports(module) && !e.importsOwn(dir, "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/rideout", "internal/secret", "internal/sandbox", "internal/warning") && !(e.inTestFile() && e.importsOwn("testcluster"))
+					return e.imports(module) && !e.importsOwn(dir, "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/rideout", "internal/scanning", "internal/secret", "internal/sandbox", "internal/warning") && !(e.inTestFile() && e.importsOwn("testcluster"))
 				}
 			}
 			return false
@@ -98,16 +98,16 @@ var importRules = []struct {
 	},
 	{
 		"api a leaf",
-		"agent/api imports nothing but the standard library, and internal/legacy, internal/hint, internal/naming, internal/neterr, internal/secret, internal/sandbox, internal/sockdiag, internal/restart and internal/retry, which do the same: any Go program imports it to talk to the agent beside it, without building an agent into itself",
+		"agent/api imports nothing but the standard library, and internal/legacy, internal/hint, internal/naming, internal/neterr, internal/secret, internal/sandbox, internal/sockdiag, internal/restart, internal/retry and internal/scanning, which do the same: any Go program imports it to talk to the agent beside it, without building an agent into itself",
 		func(e importEdge) bool {
-			return e.inDir("agent/api", "internal/legacy", "internal/hint", "internal/naming", "internal/neterr", "internal/secret", "internal/sandbox", "internal/sockdiag", "internal/restart", "internal/retry") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/api", "internal/legacy", "internal/hint", "internal/naming", "internal/neterr", "internal/secret", "internal/sandbox", "internal/sockdiag", "internal/restart", "internal/retry")
+			return e.inDir("agent/api", "internal/legacy", "internal/hint", "internal/naming", "internal/neterr", "internal/secret", "internal/sandbox", "internal/sockdiag", "internal/restart", "internal/retry", "internal/scanning") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/api", "internal/legacy", "internal/hint", "internal/naming", "internal/neterr", "internal/secret", "internal/sandbox", "internal/sockdiag", "internal/restart", "internal/retry", "internal/scanning")
 		},
 	},
 	{
 		"balance light",
-		"agent/balance imports agent/api, agent/internal/rotation, internal/hint, internal/naming, internal/neterr, internal/restart, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
+		"agent/balance imports agent/api, agent/internal/rotation, internal/hint, internal/naming, internal/neterr, internal/restart, internal/scanning, selector and the standard library only: programs that ask for a peer import it, and must not get an agent, a gossip port or a Redis client with it",
 		func(e importEdge) bool {
-			return e.inDir("agent/balance") && !e.inDir("agent/balance/grpcresolver") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/balance", "agent/api", "agent/internal/rotation", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "selector")
+			return e.inDir("agent/balance") && !e.inDir("agent/balance/grpcresolver") && !e.inTestFile() && !e.importsStdlib() && !e.importsOwn("agent/balance", "agent/api", "agent/internal/rotation", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/scanning", "selector")
 		},
 	},
 	{

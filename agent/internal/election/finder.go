@@ -16,8 +16,9 @@ const (
 	// time t is not repeated within scanPauseFactor*t, so scans take at most 5 % of the
 	// time.
 	scanPauseFactor = 20
-	// scanTimeout bounds one scan. It equals the timeout of GET /v1/locks, which scans too.
-	scanTimeout = 25 * time.Second
+	// stallCost is the most that a scan's longest wait for a reply adds to its cost. A step takes
+	// Redis at most 10 ms, so a much longer wait means that Redis was frozen or unreachable.
+	stallCost = 100 * time.Millisecond
 	// scanResultTTL is how long a result stays usable after the next scan became due. It
 	// covers a Prometheus scrape interval of one minute.
 	scanResultTTL = 90 * time.Second
@@ -25,18 +26,23 @@ const (
 
 var errScanning = errors.New("the list of locks is still being read from Redis")
 
+// A ListFunc scans Redis for locks, and calls onReply after each round trip. If there are too many
+// locks, it returns some of them together with an error.
+type ListFunc func(ctx context.Context, onReply func()) ([]api.Lock, error)
+
 // A Finder discovers Redis-only elections: leader elections that exist only as locks in Redis and
 // are not announced by gossip. Finding them takes a scan of all Redis keys, so the Finder scans
 // only on request, and concurrent requests share one scan. A Finder is safe for concurrent use.
 type Finder struct {
-	list func(context.Context) ([]api.Lock, error)
+	list ListFunc
 	ctx  context.Context
 	stop context.CancelFunc
 
 	mu           sync.Mutex
 	last         ScanResult
 	lastComplete ScanResult
-	lastDuration time.Duration
+	lastCost     time.Duration // how long the last scan kept Redis busy
+	lastFailed   bool          // the last scan has no result, not even a partial one
 	scanStart    time.Time     // when the running scan began
 	scanDone     chan struct{} // closed when the running scan ends; nil if none runs
 }
@@ -50,7 +56,7 @@ type ScanResult struct {
 }
 
 // NewFinder returns a Finder that searches the locks that list returns.
-func NewFinder(list func(context.Context) ([]api.Lock, error)) *Finder {
+func NewFinder(list ListFunc) *Finder {
 	ctx, stop := context.WithCancel(context.Background())
 	return &Finder{list: list, ctx: ctx, stop: stop}
 }
@@ -72,10 +78,10 @@ func (f *Finder) Close() {
 // load Redis no more than one agent would.
 func (f *Finder) Find(maxWait time.Duration, agents int) ScanResult {
 	f.mu.Lock()
-	pause := max(minScanInterval, scanPauseFactor*f.lastDuration*time.Duration(agents))
-	if f.last.Err != nil {
-		pause = max(minScanInterval, f.lastDuration) // a failed scan mostly waited, and put little load on Redis
+	if f.lastFailed {
+		agents = 1 // or a large cluster would report the error long after Redis has recovered
 	}
+	pause := max(minScanInterval, scanPauseFactor*f.lastCost*time.Duration(agents))
 	if f.scanDone == nil && f.ctx.Err() == nil && time.Since(f.last.At) >= pause {
 		f.scanDone = make(chan struct{})
 		f.scanStart = time.Now()
@@ -109,9 +115,14 @@ func (f *Finder) LastRead(within time.Duration) ScanResult {
 }
 
 func (f *Finder) scan() {
-	ctx, cancel := context.WithTimeout(f.ctx, scanTimeout)
-	defer cancel()
-	locks, err := f.list(ctx)
+	var longestWait time.Duration
+	lastReply := time.Now()
+	endWait := func() {
+		longestWait = max(longestWait, time.Since(lastReply))
+		lastReply = time.Now()
+	}
+	locks, err := f.list(f.ctx, endWait)
+	endWait()
 	found := ScanResult{Elections: FindRedisOnly(locks, time.Now()), ByNode: countByNode(locks), At: time.Now(), Err: err}
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -119,7 +130,8 @@ func (f *Finder) scan() {
 	if err == nil {
 		f.lastComplete = found
 	}
-	f.lastDuration = time.Since(f.scanStart)
+	f.lastFailed = err != nil && len(locks) == 0
+	f.lastCost = time.Since(f.scanStart) - longestWait + min(longestWait, stallCost)
 	close(f.scanDone)
 	f.scanDone = nil
 }

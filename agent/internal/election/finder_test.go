@@ -2,6 +2,7 @@ package election
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -14,9 +15,9 @@ func TestFinderLimitsRedisScansAndCallerWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const took = 2 * time.Second
 		var scans atomic.Int32
-		f := NewFinder(func(context.Context) ([]api.Lock, error) {
+		f := NewFinder(func(_ context.Context, onReply func()) ([]api.Lock, error) {
 			scans.Add(1)
-			time.Sleep(took)
+			scanFor(took, onReply)
 			return []api.Lock{
 				{Name: "backup"},
 				{Name: "mail", Holder: &api.LockHolder{}},
@@ -57,4 +58,53 @@ func TestFinderLimitsRedisScansAndCallerWaits(t *testing.T) {
 		f.Find(0, 1)
 		wantScans("after the pause", 2)
 	})
+}
+
+// scanFor imitates a scan with steps of 10 ms.
+func scanFor(d time.Duration, onReply func()) {
+	const step = 10 * time.Millisecond
+	for range d / step {
+		time.Sleep(step)
+		onReply()
+	}
+}
+
+func TestPauseBetweenScansFollowsTheirCost(t *testing.T) {
+	const agents = 8
+	for _, tt := range []struct {
+		name         string
+		busy, frozen time.Duration
+		locks        []api.Lock
+		err          error
+		want         time.Duration
+	}{
+		{name: "small Redis", want: time.Second},
+		{name: "large Redis", busy: time.Second, want: 160 * time.Second},
+		{name: "very large Redis", busy: time.Minute, want: 160 * time.Minute},
+		{name: "too many locks", busy: time.Second, locks: []api.Lock{{}}, err: errors.New("cut short"), want: 160 * time.Second},
+		{name: "success after a freeze", frozen: 10 * time.Second, want: 16 * time.Second},
+		{name: "failure in a freeze", frozen: 25 * time.Second, err: context.DeadlineExceeded, want: 2 * time.Second},
+		{name: "failure after much work", busy: time.Minute, err: errors.New("reset"), want: 20 * time.Minute},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var starts []time.Time
+				f := NewFinder(func(ctx context.Context, onReply func()) ([]api.Lock, error) {
+					starts = append(starts, time.Now())
+					scanFor(tt.busy, onReply)
+					time.Sleep(tt.frozen)
+					return tt.locks, errors.Join(tt.err, ctx.Err())
+				})
+				defer f.Close()
+				firstEnd := f.Find(time.Hour, agents).At
+				for len(starts) < 2 {
+					time.Sleep(time.Second)
+					f.Find(time.Hour, agents)
+				}
+				if got := starts[1].Sub(firstEnd); got != tt.want {
+					t.Errorf("pause = %v, want %v", got, tt.want)
+				}
+			})
+		})
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/scanning"
 )
 
 // doctorTimeout bounds one diagnosis; it is below httpserver.WriteTimeout.
@@ -30,7 +31,11 @@ type statusAPI struct {
 }
 
 func (a statusAPI) get(r *request) (any, error) {
-	return normalizeStatus(a.view.Status(r.Context())), nil
+	ctx := r.Context()
+	if r.Header.Get(scanning.SkipHeader) != "" {
+		ctx = scanning.Skip(ctx)
+	}
+	return normalizeStatus(a.view.Status(ctx)), nil
 }
 
 func (a statusAPI) diagnose(r *request) (any, error) {

@@ -15,13 +15,27 @@ func (s *Server) read(ctx context.Context, args ...any) (any, error) {
 	return r.Value, r.Err
 }
 
-// ScanStep is about how many keys one step of Scan looks at. A million keys then take 100 round
-// trips, and each occupies Redis for 5 to 10 ms.
-const ScanStep = 10_000
+const (
+	// ScanStep is the step of a scan that somebody waits for. A million keys then take 100 round
+	// trips, and each occupies Redis for 5 to 10 ms.
+	ScanStep = 10_000
+	// minScanStep occupies Redis for about 0.2 ms, which is as long as a request on a fast network.
+	minScanStep = 250
+)
+
+// SmallScanStep returns a step that occupies Redis for about two round trips, at a microsecond for
+// each key. Other clients are then delayed in proportion to the latency that they have anyway.
+func (b *Backend) SmallScanStep(ctx context.Context) int {
+	if b.baseLatency() == 0 {
+		_, _ = b.Ping(ctx) // if Redis is down, the scan reports that
+	}
+	return int(min(max(2*b.baseLatency().Microseconds(), minScanStep), ScanStep))
+}
 
 // Scan yields the keys on all primaries that match pattern, some perhaps twice, in a slice for each
-// step. It ends after an error. prefix begins the keys that the user of Redis may access.
-func (b *Backend) Scan(ctx context.Context, prefix, pattern string) iter.Seq2[[]string, error] {
+// step. A step looks at about count keys. Scan ends after an error. prefix begins the keys that the
+// user of Redis may access.
+func (b *Backend) Scan(ctx context.Context, prefix, pattern string, count int) iter.Seq2[[]string, error] {
 	return func(yield func([]string, error) bool) {
 		all, err := b.scanTargets(ctx, prefix)
 		if err != nil {
@@ -34,7 +48,7 @@ func (b *Backend) Scan(ctx context.Context, prefix, pattern string) iter.Seq2[[]
 		defer cancel()
 		steps := make(chan scanStep, len(all)) // each server has one step under way
 		start := func(s scanTarget, cursor string) {
-			wg.Go(func() { steps <- s.scan(ctx, pattern, cursor) })
+			wg.Go(func() { steps <- s.scan(ctx, pattern, cursor, count) })
 		}
 		for _, s := range all {
 			start(s, "0")
@@ -83,8 +97,8 @@ type scanStep struct {
 	err    error
 }
 
-func (t scanTarget) scan(ctx context.Context, pattern, cursor string) scanStep {
-	args := []any{"scan", cursor, "match", pattern, "count", ScanStep}
+func (t scanTarget) scan(ctx context.Context, pattern, cursor string, count int) scanStep {
+	args := []any{"scan", cursor, "match", pattern, "count", count}
 	if t.key != "" { // a script goes to the node of its key
 		args = append([]any{"eval", "return redis.call(unpack(ARGV))", 1, t.key}, args...)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
+	"github.com/peerhq/peer/internal/scanning"
 )
 
 // App returns all commands, in the order of `peer help`.
@@ -89,9 +90,11 @@ type invocation struct {
 	locator *locate.Locator
 }
 
-// action adapts run to cmdline.Command.Run.
+// action adapts run to cmdline.Command.Run. If run reads the agent's status, that starts no scan of
+// Redis.
 func action(run func(*invocation) error) func(*cmdline.Call) error {
 	return func(c *cmdline.Call) error {
+		c.Context = scanning.Skip(c.Context)
 		inv := &invocation{c, newLocator(c)}
 		err := run(inv)
 		if _, ok := errors.AsType[*api.UnreachableError](err); ok && inv.locator.ConfigErrorHint() != "" {
@@ -99,6 +102,14 @@ func action(run func(*invocation) error) func(*cmdline.Call) error {
 		}
 		return err
 	}
+}
+
+// statusAction is like action, for a command that shows the status and so needs all of it.
+func statusAction(run func(*invocation) error) func(*cmdline.Call) error {
+	return action(func(inv *invocation) error {
+		inv.Context = scanning.Allow(inv.Context)
+		return run(inv)
+	})
 }
 
 // listAction is like action, for a command that lists everything unless it gets a name. Other tools

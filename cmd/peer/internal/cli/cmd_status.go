@@ -42,7 +42,7 @@ With -o json it prints the body of GET /v1/status, unchanged.`,
 		Group:     groupCluster,
 		Page:      "troubleshooting",
 		Flags:     clientFlags(outputFlag()),
-		Run:       action(runStatus),
+		Run:       statusAction(runStatus),
 	}
 }
 

@@ -48,7 +48,7 @@ advance the rotation.`,
 		Page:      "troubleshooting",
 		Flags:     clientFlags(),
 		Args:      []cmdline.Arg{{Name: "SERVICE", Optional: true, Complete: completeServices}},
-		Run:       action(runTop),
+		Run:       statusAction(runTop),
 	}
 }
 
