@@ -9,7 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/agent/internal/profiler"
+	"github.com/peerhq/peer/agent/internal/httpapi/profiler"
 )
 
 // Process gives access to the agent's settings, log and profiles.

@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
 	"testing"
-
-	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
@@ -24,7 +24,7 @@ import (
 // sharedRedis is a new agent, whose first scan is due, and a Redis that logs every command.
 type sharedRedis struct {
 	*testing.T
-	admin *redis.Client
+	addr  string
 	agent *agent.Agent
 	env   []string
 }
@@ -33,15 +33,13 @@ func newSharedRedis(t *testing.T) sharedRedis {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.Start(t, "--slowlog-log-slower-than", "0", "--slowlog-max-len", "100000")
-	admin := redis.NewClient(&redis.Options{Addr: r.Addr()})
-	t.Cleanup(func() { admin.Close() })
 	a := startAgent(t, "here", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
 	file := filepath.Join(t.TempDir(), "peer.yaml")
 	settings := fmt.Sprintf("redis: {url: 'redis://%s'}\nhttp: {addr: %q, socket: %q}\n", r.Addr(), a.HTTPAddr(), a.Socket())
 	if err := os.WriteFile(file, []byte(settings), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	return sharedRedis{t, admin, a, []string{"PEER_CONFIG=" + file, "PEER_HTTP_ADDR="}}
+	return sharedRedis{t, r.Addr(), a, []string{"PEER_CONFIG=" + file, "PEER_HTTP_ADDR="}}
 }
 
 func (s sharedRedis) peer(line string, more ...string) *process {
@@ -58,17 +56,21 @@ func (s sharedRedis) run(line string) {
 	}
 }
 
+// tell runs a command in Redis, and returns the reply with one value on each line.
+func (s sharedRedis) tell(command string) string {
+	out, err := exec.Command("redis-cli", strings.Fields("-e -u redis://"+s.addr+" "+command)...).CombinedOutput()
+	if err != nil {
+		s.Fatalf("%s: %v: %s", command, err, out)
+	}
+	return string(out)
+}
+
+var firstScanStep = regexp.MustCompile(`\nscan\n0\nmatch\n.*\ncount\n(\d+)\n`)
+
 // scans counts the scans so far, by the size of their steps.
 func (s sharedRedis) scans() (small, large int) {
-	commands, err := s.admin.SlowLogGet(s.Context(), 100_000).Result()
-	if err != nil {
-		s.Fatal(err)
-	}
-	for _, c := range commands {
-		if c.Args[0] != "scan" || c.Args[1] != "0" {
-			continue
-		}
-		if step, _ := strconv.Atoi(c.Args[len(c.Args)-1]); step < 10_000 {
+	for _, m := range firstScanStep.FindAllStringSubmatch(s.tell("slowlog get 100000"), -1) {
+		if step, _ := strconv.Atoi(m[1]); step < 10_000 {
 			small++
 		} else {
 			large++
@@ -164,9 +166,7 @@ func TestElectStoppedDuringAWritePauseReleasesItsShards(t *testing.T) {
 	s := newSharedRedis(t)
 	candidate := s.peer("elect --shards 3 --ttl 5m work -- sh -c", "echo leading; exec sleep 600").realTimeouts().start()
 	testenv.Eventually(t, "all shards run", func() bool { return strings.Count(candidate.out.String(), "leading") == 3 })
-	if err := s.admin.Do(t.Context(), "client", "pause", 1800, "write").Err(); err != nil {
-		t.Fatal(err)
-	}
+	s.tell("client pause 1800 write")
 	candidate.Process.Signal(syscall.SIGTERM)
 	candidate.code()
 	for shard := range 3 {
