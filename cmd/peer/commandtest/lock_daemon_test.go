@@ -43,13 +43,13 @@ func TestSignalStopsTheJobButNotTheDaemon(t *testing.T) {
 		signal      syscall.Signal
 		sameSession bool
 	}{
-		"TERM to peer":      {script: "exec " + su, target: "peer", signal: syscall.SIGTERM},
-		"su in a script":    {script: su + "; true", target: "peer", signal: syscall.SIGTERM},
-		"^C":                {script: "exec " + su, target: "group", signal: syscall.SIGINT},
-		"^C with a trap":    {script: "trap 'exit 1' INT; " + su, target: "group", signal: syscall.SIGINT},
-		"su is killed":      {script: ageDaemon + "exec " + su, target: "command", signal: syscall.SIGKILL},
-		"timeout expires":   {script: "exec timeout 1h " + su, target: "command", signal: syscall.SIGALRM},
-		"the manual's line": {script: "exec timeout 1h runuser -u nobody -- sh program job", target: "command", signal: syscall.SIGALRM, sameSession: true},
+		"TERM to peer":    {script: "exec " + su, target: "peer", signal: syscall.SIGTERM},
+		"su in a script":  {script: su + "; true", target: "peer", signal: syscall.SIGTERM},
+		"^C":              {script: "exec " + su, target: "group", signal: syscall.SIGINT},
+		"^C with a trap":  {script: "trap 'exit 1' INT; " + su, target: "group", signal: syscall.SIGINT},
+		"su is killed":    {script: ageDaemon + "exec " + su, target: "command", signal: syscall.SIGKILL},
+		"timeout expires": {script: "exec timeout 1h " + su, target: "command", signal: syscall.SIGALRM},
+		"runuser":         {script: "exec timeout 1h runuser -u nobody -- sh program job", target: "command", signal: syscall.SIGALRM, sameSession: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

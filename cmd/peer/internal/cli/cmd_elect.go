@@ -37,7 +37,8 @@ func electCommand() *cmdline.Command {
 Start this on every host: COMMAND runs on one of them, the leader. When the leader exits, is
 killed, or loses its host or Redis, the next standby takes over. COMMAND is run and stopped
 in the same way as under ` + "`peer lock`" + `, and must stay in the foreground. While Redis or the
-agent is unavailable, this command waits for it.
+agent is unavailable, this command waits for it. peer cannot stop work behind docker, ssh or
+systemctl; ` + "`peer help locking`" + ` shows what to write instead.
 
 Without --restart it exits with COMMAND's exit code, or with 76 if it loses the lock. With
 --restart it stays a candidate until COMMAND exits with 0, or until peer receives a signal.

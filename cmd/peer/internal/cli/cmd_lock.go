@@ -22,7 +22,8 @@ exits with the exit code of COMMAND. Waiters get the lock in the order in which 
 COMMAND runs without a shell. PEER_LOCK_NAME is the name of the lock, and PEER_LOCK_FENCE is
 the fencing token, a number that increases each time the lock is granted. Signals are
 forwarded to COMMAND. If the lock cannot be renewed, or peer is killed, COMMAND and its
-descendants are stopped before another process can get the lock.
+descendants are stopped before another process can get the lock. peer cannot stop work behind
+docker, ssh, systemctl or psql; ` + "`peer help locking`" + ` shows what to write instead.
 
 If you can read the Redis settings, peer connects to Redis directly. Otherwise this host's
 agent holds the lock for you. For scheduled jobs, see ` + "`peer help cron`.",
