@@ -4,6 +4,7 @@ package clients_test
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
@@ -13,7 +14,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/slow"
@@ -130,4 +133,26 @@ func TestPackagesHaveTheVersionOfPeer(t *testing.T) {
 			t.Errorf("%s lacks %s", file, want)
 		}
 	}
+}
+
+// stopServer sends SIGTERM to one of the manual's servers. Other hosts learn of that a moment later, so
+// the server must leave the rotation first, and keep listening for a second.
+func (h *host) stopServer(server *process, service string) {
+	h.Helper()
+	query := api.NextQuery{Service: service}
+	addr := fmt.Sprint("127.0.0.1:", must(h.client.Next(h.Context(), query)).Peers[0].Port)
+	signalled := time.Now()
+	server.signal(syscall.SIGTERM)
+	h.await("the server stops listening", func() bool {
+		conn, err := net.Dial("tcp", addr)
+		if err == nil {
+			conn.Close()
+		}
+		return err != nil
+	})
+	listened := time.Since(signalled)
+	if _, err := h.client.Next(h.Context(), query); err == nil || listened < time.Second {
+		h.Errorf("the port closed after %v, and then Next = %v; want at least 1s, and no instance", listened, err)
+	}
+	server.exits()
 }

@@ -54,8 +54,7 @@ func TestGoPageProgramsRun(t *testing.T) {
 		server := h.start(h.env, binary, "server")
 		server.expect(`announced web-\d+`)
 		run("call", "200 OK")
-		server.signal(syscall.SIGTERM)
-		server.exits()
+		h.stopServer(server, "web")
 		h.await("web is removed", func() bool {
 			return len(must(h.client.Services(h.Context(), api.ServicesQuery{})).Services) == 0
 		})

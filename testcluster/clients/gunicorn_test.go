@@ -52,8 +52,8 @@ func TestGunicornRecipeReloadsAndStops(t *testing.T) {
 		h.requestUntilReplaced(url, old)
 		p.expect(stopsLeading, startsLeading)
 
-		p.signal(syscall.SIGTERM)
-		p.exits()
+		h.awaitShop()
+		h.stopServer(p, "shop")
 		rest := must(io.ReadAll(p.lines))
 		if !regexp.MustCompile("^(" + stopsLeading + "\n" + startsLeading + "\n)*" + stopsLeading + "\n$").Match(rest) {
 			h.Errorf("the leaders overlapped or were cut off:\n%s", rest)

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -91,8 +92,7 @@ func TestNodeManualPageProgramsRun(t *testing.T) {
 			run("call.mjs").expect(`hello from \d+`)
 		}
 		check(h.client.Deregister(h.Context(), "dead"))
-		server.signal(syscall.SIGTERM)
-		server.exits()
+		h.stopServer(server, "web")
 		h.awaitHealth("")
 
 		delete(unused, "publish.mjs") // signals.mjs imports it
@@ -207,6 +207,10 @@ func TestNodeClientWorksUnderPM2(t *testing.T) {
 		h.write("touch", "") // without this file, pm2 checks for updates at its first start
 		h.env = append(h.env, "PM2_HOME="+h.dir, "PM2_DISABLE_VERSION_CHECK=true", "PM2_NO_INTERACTION=true",
 			"HOST=127.0.0.1", "PORT=8000", "NODE_USE_ENV_PROXY=0")
+		page := string(must(os.ReadFile("../../cmd/peer/manual/node.md")))
+		h.env = append(h.env, "START="+regexp.MustCompile(`(?m)^    pm2 (start .*)`).FindStringSubmatch(page)[1])
+		respond := regexp.MustCompile(`response\.end\(.*?\)`)
+		h.write("server.cjs", respond.ReplaceAllString(nodePagePrograms()["server.cjs"], "setTimeout(() => $0, 1000)"))
 		h.runIsolated(`node reload.mjs "$0"`, h.toolPath("pm2"))
 	})
 }

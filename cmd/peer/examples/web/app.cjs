@@ -11,6 +11,7 @@ const PERIOD = 10_000; // milliseconds between runs of the job
 const JOB_WAIT = 3000; // outlasts a restart of Redis
 const JOB_AT_LEAST = 6000; // more than JOB_WAIT plus the clock difference, and less than PERIOD minus JOB_WAIT
 const HUNG_AFTER = 60_000; // milliseconds without progress, after which a job or leader loses its lock
+const STOP_DEADLINE = 25_000; // outlasts the slowest request, and fits into kill_timeout in pm2.json
 const DATA = "data"; // stands in for your database
 
 const agent = new Agent();
@@ -120,8 +121,9 @@ async function main() {
   await Promise.all([runSchedule(stop.signal), agent.lead("express/leader", { atMost: HUNG_AFTER, signal: stop.signal }, lead)]);
 
   await announcement.close();
+  await sleep(1000); // keep serving until callers on other hosts know
   server.close();
-  await once(server, "close");
+  await Promise.race([once(server, "close"), sleep(STOP_DEADLINE)]);
   // pm2 may just have passed this worker a connection, which would hang if the worker exited before returning it.
   await sleep(500);
 }

@@ -1,4 +1,5 @@
-// Reloads the manual's server under pm2, while calling it and watching its instance.
+// Reloads the manual's server under pm2, while calling it and watching its instance. Each request
+// takes a second.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -12,20 +13,25 @@ import { Agent } from "@peerhq/client";
 const agent = new Agent();
 const pm2 = (line) => promisify(execFile)(process.argv[2], line.split(" "));
 
-// The timeouts allow for a loaded machine.
-await pm2("start server.cjs -i 2 --wait-ready --listen-timeout 30000 --kill-timeout 30000");
+await pm2(process.env.START);
 const watch = agent.watchInstances("web");
 assert.equal((await watch.next()).value.length, 1);
 const change = watch.next();
 
 const workers = new Set();
+async function call() {
+  const { address } = await agent.next("web");
+  const [response] = await once(get(`http://${address}/`, { agent: false }), "response");
+  workers.add(await text(response));
+}
+
 async function callWhile(condition) {
+  const calls = [];
   while (condition()) {
-    const { address } = await agent.next("web");
-    const [response] = await once(get(`http://${address}/`, { agent: false }), "response");
-    workers.add(await text(response));
-    await sleep(10);
+    calls.push(call());
+    await sleep(30);
   }
+  await Promise.all(calls);
 }
 
 await callWhile(() => workers.size < 2);
