@@ -80,7 +80,7 @@ const (
 	RunStalled      RunProblem = "stalled"       // the election is also in StatusElections.Stalled
 	RunNoCandidates RunProblem = "no_candidates" // no process takes part in the election any more
 	RunFailing      RunProblem = "failing"       // the runs of the election fail one after the other
-	RunFailed       RunProblem = "failed"        // the last run of the job has not succeeded
+	RunFailed       RunProblem = "failed"        // the last run of the job that has ended did not succeed
 	RunOverdue      RunProblem = "overdue"       // the job has not started within its own period
 )
 

@@ -140,26 +140,38 @@ func (n Name) keepsFailing(now time.Time) string {
 	return ""
 }
 
-// judgeJob judges a periodic job by its runs, which are sorted newest first.
+// judgeJob judges a periodic job by its runs, which are sorted newest first. A failure stands until a
+// run succeeds, or a job that always fails would look healthy for as long as each run takes.
 func judgeJob(runs []lockclient.Run, now time.Time) (api.RunProblem, string) {
 	last := runs[0]
 	running := last.Outcome == lockclient.RunRunning
 	age := now.Sub(last.Started)
-	switch limit, basis := overdueAfter(runs, now); {
+	limit, basis := overdueAfter(runs, now)
+	overdue := limit != 0 && age > limit
+	lastEnded := slices.IndexFunc(runs, func(r lockclient.Run) bool { return r.Outcome != lockclient.RunRunning })
+	switch {
 	case last.KeptExpect == lockclient.ExpectNever:
 		return "", ""
-	case last.Outcome == lockclient.RunVanished:
-		return api.RunFailed, fmt.Sprintf("the outcome of the job %s is unknown: its last run %s", last.Name, describeEnd(last, now))
-	case !running && !succeeded(last):
-		return api.RunFailed, fmt.Sprintf("the job %s has failed: its last run %s", last.Name, describeEnd(last, now))
-	case limit == 0 || age <= limit:
-		return "", ""
-	case running:
+	case overdue && running:
 		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it has been running on %s for %s, and %s",
 			last.Name, last.Node, text.ShortDuration(age), basis)
-	default:
+	case lastEnded >= 0 && !succeeded(runs[lastEnded]):
+		return api.RunFailed, describeFailure(runs[lastEnded], running, now)
+	case overdue:
 		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it last started %s ago, and %s", last.Name, text.ShortDuration(age), basis)
 	}
+	return "", ""
+}
+
+func describeFailure(failed lockclient.Run, runningAgain bool, now time.Time) string {
+	run := "its last run "
+	if runningAgain {
+		run = "it is running again, but its previous run "
+	}
+	if failed.Outcome == lockclient.RunVanished {
+		return fmt.Sprintf("the outcome of the job %s is unknown: %s", failed.Name, run+describeEnd(failed, now))
+	}
+	return fmt.Sprintf("the job %s has failed: %s", failed.Name, run+describeEnd(failed, now))
 }
 
 // overdueAfter returns how long after its last start a job is overdue, or 0 if that is not known.

@@ -382,6 +382,9 @@ func (b timelineBuilder) job(name string, all []api.Run) Timeline {
 	case problem == api.RunOverdue && last.Outcome == api.RunRunning:
 		out.State = "suspect"
 		out.Note = "overdue: " + out.Note
+	case problem == api.RunFailed && last.Outcome == api.RunRunning:
+		out.State = "failed"
+		out.Note = "previous run failed; " + out.Note
 	case problem == api.RunOverdue:
 		gap := period{api.Run{Name: name, Started: last.end, Reason: "no run for " + formatDuration(b.now.Sub(last.end))}, b.now}
 		out.State = "suspect"

@@ -381,3 +381,13 @@ func TestMemberRowCollapsesManyElectedServicesIntoOneTag(t *testing.T) {
 		}
 	}
 }
+
+func TestFailedJobIsShownAsFailedWhileItRunsAgain(t *testing.T) {
+	v := web.NewView(web.Snapshot{
+		Status:  api.Status{AsOf: asOf, Expected: api.StatusExpected{Problems: []api.ExpectedName{{Name: "nightly", Problem: api.RunFailed}}}},
+		History: api.History{Runs: []api.Run{runBetween("nightly", "a", 5, 0, api.RunRunning, 0, ""), runBetween("nightly", "a", 60, 10, api.RunExited, 124, "")}},
+	})
+	if job := v.Jobs.Rows[0]; job.State != "failed" || !strings.HasPrefix(job.Note, "previous run failed; running for ") {
+		t.Errorf("the job is shown as %s (%s), want failed, with a note on both runs", job.State, job.Note)
+	}
+}

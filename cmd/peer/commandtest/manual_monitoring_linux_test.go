@@ -202,6 +202,10 @@ func TestMonitoringCrontabLineMailsOnlyAboutProblems(t *testing.T) {
 		want  string
 	}{
 		{"job failed", func(t *testing.T, h host) { runJob(t, h, "26h", "false") }, "the job nightly has failed"},
+		{"job failed and runs again", func(t *testing.T, h host) {
+			runJob(t, h, "26h", "false")
+			peerLock(t, h.redis, "--expect", "26h", "nightly", "--", "sleep", "600").start()
+		}, "the job nightly has failed: it is running again"},
 		{"job missed", func(t *testing.T, h host) { runJob(t, h, "1s", "true") }, "the job nightly is overdue"},
 		{"agent down", func(_ *testing.T, h host) { _ = h.Process.Kill(); h.code() }, "connection refused"},
 		{"agent hung", func(_ *testing.T, h host) { _ = h.Process.Signal(syscall.SIGSTOP) }, "timed out"},
