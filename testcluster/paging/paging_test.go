@@ -45,11 +45,15 @@ func TestShippedAlertsAndTilesMatchEachSituation(t *testing.T) {
 	slow.LargeSimulation(t)
 	shipped := loadShipped(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the simulated Redis makes much garbage, and the heap is small
-	for _, sit := range slices.Concat(faults, ordinaryWork) {
+	for _, sit := range slices.Concat(faults, retriedJobs, minorities, customSetups, ordinaryWork) {
 		t.Run(sit.name, func(t *testing.T) {
 			samples := record(t, sit, shipped.words)
 			t.Parallel() // only now, because virtual time must have the process to itself
-			got := shipped.replay(t, samples)
+			rules := shipped
+			if sit.monitoring.routed {
+				rules = shipped.withRoutingLabel(t)
+			}
+			got := rules.replay(t, samples)
 			checkAlerts(t, got.alerts, sit.alerts)
 			if sit.tiles != nil {
 				checkTiles(t, slices.Sorted(maps.Keys(shipped.tiles)), got, sit.tiles)

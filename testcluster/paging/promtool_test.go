@@ -64,6 +64,13 @@ func loadShipped(t *testing.T) shipped {
 	return s
 }
 
+// withRoutingLabel returns s with the label team=ops on each rule of alerts.yml.
+func (s shipped) withRoutingLabel(t *testing.T) shipped {
+	rules := strings.NewReplacer("labels: {", "labels: {team: ops, ", "- record:", "- labels: {team: ops}\n        record:").Replace(readFile(t, s.ruleFiles[0]))
+	s.ruleFiles = []string{writeFile(t, rules), s.ruleFiles[1]}
+	return s
+}
+
 // A firing describes an alert that has fired. Its times count from the start of the situation.
 type firing struct {
 	first, last time.Duration

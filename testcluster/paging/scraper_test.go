@@ -1,6 +1,7 @@
 package paging
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -48,8 +49,10 @@ type target struct {
 // 15 seconds.
 type monitoring struct {
 	interval   time.Duration
-	discovered bool // the agents are registered as a service, and are found through it
-	twice      bool // the job for services scrapes the discovered agents too
+	discovered bool   // the agents are registered as a service, and are found through it
+	twice      bool   // the job for services scrapes the discovered agents too
+	job        string // the name of the job that scrapes agents; default: agentJob
+	routed     bool   // the operator has added the label team=ops to every rule
 }
 
 // A scraper records what Prometheus would store. It reaches every host, even across a partition.
@@ -91,7 +94,9 @@ func (s *scraper) loseAgents() {
 func (s *scraper) loseCollector(h *host) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.disconnected = map[string]bool{h.Name: true}
+	disconnected := map[string]bool{h.Name: true} // a copy, because run may be reading the old map
+	maps.Copy(disconnected, s.disconnected)
+	s.disconnected = disconnected
 }
 
 // run records from now until the duration has passed.
@@ -164,7 +169,7 @@ func (s *scraper) targets(ctx context.Context) (targets []target, disconnected m
 		registered := slices.ContainsFunc(s.services, func(t target) bool { return t.node == h.Node && t.service == agentJob })
 		listed := registered || !s.discovered
 		if listed && !noAgents {
-			targets = append(targets, target{node: h.Node, port: agentPort, job: agentJob, instance: h.Name, cluster: h.cluster})
+			targets = append(targets, target{node: h.Node, port: agentPort, job: cmp.Or(s.job, agentJob), instance: h.Name, cluster: h.cluster})
 		}
 	}
 	for _, t := range s.services {
