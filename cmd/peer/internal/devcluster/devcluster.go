@@ -27,10 +27,10 @@ type Cluster struct {
 // addr, and at the unix socket unless that is empty. After an error nothing is left running.
 func Start(nodes int, addr, socket, version string, logger hclog.Logger) (*Cluster, error) {
 	c := &Cluster{Redis: miniredis.NewMiniRedis()}
-	c.Redis.ClockTTL(true) // let keys expire in real time
 	if err := c.Redis.StartAddr("127.0.0.1:0"); err != nil {
 		return nil, fmt.Errorf("start the embedded Redis: %w", err)
 	}
+	expireKeys(c.Redis, time.Now)
 	for i := range nodes {
 		cfg := agent.Config{
 			Name:    fmt.Sprintf("dev-%d", i+1),
