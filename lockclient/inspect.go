@@ -203,7 +203,7 @@ func (c *Client) list(ctx context.Context, after string, limit int) ([]Info, err
 // next waiter. It returns the released holders, or ErrNotHeld. A holder subscribes to such
 // notifications 100 ms after it got the lock, and from then on learns of the release within one
 // round trip. After DisableAutoRenew it may learn only at its next Renew. Until the holder knows,
-// only the fencing token protects against its writes.
+// only the fencing token protects against its writes. A holder that uses c itself learns at once.
 //
 // After an *UnavailableError the lock may have been released all the same, and have its next
 // holder. Check with Inspect before you try again.
@@ -219,6 +219,9 @@ func (c *Client) ForceRelease(ctx context.Context, name string) (Info, error) {
 	}
 	if err != nil {
 		return Info{}, fmt.Errorf("release lock %q by force: %w", name, err)
+	}
+	for _, hold := range holds { // this client misses Redis's message if it has not subscribed yet
+		c.requests.deliver(script.Message{Kind: script.KindLost, ID: hold.ID, Fence: hold.Fence})
 	}
 	return infoOf(name, script.State{Fence: holds[0].Fence, Holds: holds}), nil
 }

@@ -171,3 +171,19 @@ func BenchmarkList(b *testing.B) {
 		}
 	}
 }
+
+// A new client has not subscribed yet, so no message from Redis reaches it.
+func TestForceReleaseTellsTheClientsOwnHolderAtOnce(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		c := w.Client("a")
+		l := locktest.Hold(t, c, "demo")
+		l.DisableAutoRenew()
+		bystander := locktest.Hold(t, c, "other")
+		if _, err := c.ForceRelease(t.Context(), "demo"); err != nil {
+			t.Fatal(err)
+		}
+		if !errors.Is(l.Err(), lockclient.ErrForced) || bystander.Err() != nil {
+			t.Errorf("Err() = %v, and %v for another lock; want ErrForced and nil", l.Err(), bystander.Err())
+		}
+	})
+}

@@ -26,10 +26,13 @@ func lossOf(m script.Message) lossReport {
 // receive handles a pub/sub message from the Lua scripts in Redis: a grant, a loss, or a request to
 // repeat an acquisition.
 func (rt *requestTable) receive(payload string) {
-	m, ok := script.DecodeMessage(payload)
-	if !ok {
-		return
+	if m, ok := script.DecodeMessage(payload); ok {
+		rt.deliver(m)
 	}
+}
+
+// deliver passes m to the request that it names.
+func (rt *requestTable) deliver(m script.Message) {
 	var l *Lock
 	rt.mu.Lock()
 	r := rt.byID[m.ID]
