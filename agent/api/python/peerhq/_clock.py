@@ -5,6 +5,6 @@ import sys
 import time
 from collections.abc import Callable
 
-now: Callable[[], float] = time.monotonic
+now: Callable[[], float] = functools.partial(time.monotonic)  # freezegun would replace the bare function
 if sys.platform == "linux":
     now = functools.partial(time.clock_gettime, time.CLOCK_BOOTTIME)  # it also counts a suspension
