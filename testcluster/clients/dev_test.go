@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -43,5 +45,39 @@ func TestDevFreesAKilledProgramsLockAndRemovesItsSocket(t *testing.T) {
 			h.Errorf("Stat(the socket's directory) after Ctrl-C = %v, want it removed", err)
 		}
 		bystander.release()
+	})
+}
+
+// Users' fixtures read this line, and may then close the pipe.
+func TestDevPrintsItsAddressAndOutlivesItsReader(t *testing.T) {
+	inEach(t, []string{"go"}, func(h *host) {
+		dev := h.start([]string{"TMPDIR=" + h.dir}, "sh", "-c", `exec "$0" dev --nodes=1 --http=127.0.0.1:0 2>&1`, testenv.Binary(h))
+		line := ""
+		for !strings.Contains(line, "http://") {
+			line = must(dev.lines.ReadString('\n'))
+		}
+		if !regexp.MustCompile(`^  page   http://127\.0\.0\.1:\d+/\n$`).MatchString(line) {
+			h.Errorf("the first line with a URL is %q, want the address of the page", line)
+		}
+		dev.output.Close()
+		dev.signal(syscall.SIGTERM) // makes it write another line
+		dev.exits()
+	})
+}
+
+func TestDevSaysWhenItIgnoresTheAddressInTheEnvironment(t *testing.T) {
+	inEach(t, []string{"go"}, func(h *host) {
+		h.runIsolated(`set -x
+			expect() {
+				: >output
+				PEER_HTTP_ADDR=$1 "$0" dev --nodes=1 >>output 2>&1 &
+				until grep -q Ctrl-C output; do kill -0 $!; sleep 0.05; done
+				kill $!; wait
+				grep "page   http://127.0.0.1:$2/" output
+				test "$(grep -c 'ignoring PEER_HTTP_ADDR' output)" = $3
+			}
+			expect http://127.0.0.1:17980 7980 1
+			expect http://127.0.0.1:7980/ 7980 0
+			expect 127.0.0.1:17980 17980 0`, testenv.Binary(h))
 	})
 }

@@ -38,7 +38,7 @@ func devCommand() *cmdline.Command {
 Runs several agents in one process, on loopback, with an embedded Redis in memory. Use
 it to try the commands and the status page, and to develop programs against. Do not use
 it in production: it stores nothing, and it is a single process. It refuses to listen
-beyond loopback.
+beyond loopback. To use it in your own tests, see ` + "`peer help testing`" + `.
 
 The agents are called dev-1, dev-2 and so on. The first one listens at --http, where the
 other commands find it; ` + "`peer lock`" + ` uses its Redis. If an agent is already running on this
@@ -81,6 +81,10 @@ func runDev(inv *invocation) error {
 	sigs := make(chan os.Signal, 4)
 	signal.Notify(sigs, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
 	defer signal.Stop(sigs)
+	// A test fixture may close the pipe as soon as it has read the address.
+	sigpipe := make(chan os.Signal, 1)
+	signal.Notify(sigpipe, syscall.SIGPIPE)
+	defer signal.Stop(sigpipe)
 
 	nodes := inv.Int("nodes")
 	addr := inv.Flag("http")
@@ -106,6 +110,7 @@ func runDev(inv *invocation) error {
 	}
 	socket, cleanUp := devcluster.PrivateSocket(addr)
 	defer cleanUp()
+	noteIgnoredAddr(inv, addr, socket)
 	dev, err := devcluster.Start(nodes, addr, socket, readBuildInfo().Version, inv.Logger(level, false))
 	if neterr.AddrInUse(err) {
 		return fmt.Errorf("dev: %s is in use, probably by another `peer dev` or `peer agent`; stop that one, or choose another port: %s",
@@ -136,6 +141,15 @@ func runDev(inv *invocation) error {
 			}
 			inv.Note("a member has left; ask one of the others with --addr %s", running[0].HTTPAddr())
 		}
+	}
+}
+
+// noteIgnoredAddr says so if PEER_HTTP_ADDR leads clients to neither addr nor socket.
+func noteIgnoredAddr(inv *invocation, addr, socket string) {
+	named := strings.TrimSpace(inv.Environ.Get("PEER_HTTP_ADDR"))
+	reachesCluster := []string{"", "none", addr, "http://" + addr, socket, "unix://" + socket}
+	if inv.Flag("http") == "" && addr == api.DefaultAddr && !slices.Contains(reachesCluster, strings.TrimSuffix(named, "/")) {
+		inv.Note("ignoring PEER_HTTP_ADDR, which is not a loopback HOST:PORT, and listening at %s; to listen elsewhere, pass --http 127.0.0.1:PORT", addr)
 	}
 }
 
@@ -178,7 +192,7 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	w := inv.Stdout
 	fmt.Fprintf(w, "DEVELOPMENT CLUSTER: %d peers (agents) in one process, with an embedded Redis in memory.\n", len(dev.Agents))
 	fmt.Fprintf(w, "It stores nothing and every user may do everything: use it to try peer, not in production.\n\n")
-	fmt.Fprintf(w, "  page   http://%s/\n", addr)
+	fmt.Fprintf(w, "  page   http://%s/\n", addr) // the fixtures in `peer help testing` read this line
 	fmt.Fprintf(w, "  redis  redis://%s\n", dev.Redis.Addr())
 	printDevSocket(w, dev.Agents[0].Socket())
 	fmt.Fprintf(w, "Try in another terminal:\n\n")
@@ -216,6 +230,9 @@ func printDevSocket(w io.Writer, socket string) {
 // isDefaultAgent reports whether commands without --addr reach the agent at addr. Another agent on
 // this host may take precedence.
 func isDefaultAgent(inv *invocation, addr string) bool {
+	if strings.HasSuffix(inv.Flag("http"), ":0") {
+		return false // nothing can name a random port, and a test must not contact the real agent
+	}
 	c, err := inv.locator.Client(api.WithTimeout(completionTimeout))
 	if err != nil {
 		return false
