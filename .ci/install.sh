@@ -67,7 +67,8 @@ install_programs() {
 		/usr/share/doc/python3-wheel:python3-wheel gunicorn:gunicorn uvicorn:uvicorn uwsgi-core:uwsgi-core \
 		/usr/share/doc/uwsgi-plugin-python3:uwsgi-plugin-python3 /usr/share/doc/python3-gevent:python3-gevent \
 		/usr/share/doc/python3-flask:python3-flask /usr/share/doc/python3-celery:python3-celery \
-		/usr/share/doc/python3-redis:python3-redis
+		/usr/share/doc/python3-redis:python3-redis pytest-3:python3-pytest \
+		/usr/share/doc/python3-pytest-xdist:python3-pytest-xdist /usr/share/doc/python3-freezegun:python3-freezegun
 	from_conda peer-ci traefik valkey-server consul actionlint
 	[ -x "$cache/peer-ci-prometheus/bin/prometheus" ] ||
 		timeout 600 micromamba create -yq -p "$cache/peer-ci-prometheus" -c conda-forge prometheus >/dev/null
@@ -76,8 +77,8 @@ install_programs() {
 		mkdir -p "$cache/peer-ci/bin"
 		ln -sf "$cache/peer-ci-redis6/bin/redis-server" "$cache/peer-ci/bin/redis6-server"
 	fi
-	[ -d "$NODE_PATH/ajv" ] || timeout 600 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-npm" \
-		ajv@8.21.0 consul@2.0.1 express@5.1.0 jest@30.2.0 jest-environment-jsdom@30.2.0 msw@2.15.0 nock@14.0.17 pm2@6.0.13
+	[ -d "$NODE_PATH/vitest" ] || timeout 600 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-npm" \
+		ajv@8.21.0 consul@2.0.1 express@5.1.0 jest@30.2.0 jest-environment-jsdom@30.2.0 msw@2.15.0 nock@14.0.17 pm2@6.0.13 vitest@3.2.4
 	[ -d "$cache/peer-ci-next/node_modules/next" ] || timeout 600 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-next" \
 		next@16.5.3 react@19.3.1 react-dom@19.3.1
 }

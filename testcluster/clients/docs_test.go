@@ -54,8 +54,7 @@ func TestPythonManualPageProgramsRun(t *testing.T) {
 		port := netip.MustParseAddrPort(web.Listener.Addr().String()).Port()
 		check(h.client.Register(h.Context(), "web", api.Registration{ID: "dead", Port: 1}))
 		check(h.client.Register(h.Context(), "web", api.Registration{ID: "live", Port: port}))
-		check(os.Symlink(testenv.Binary(h), h.path("peer")))
-		h.env = append(h.env, "PYTHONPATH=../../agent/api/python", "http_proxy=", "PATH="+h.dir+":"+os.Getenv("PATH"))
+		h.env = append(h.env, "PYTHONPATH=../../agent/api/python", "http_proxy=")
 
 		outputs := [][]string{
 			{"serving on port 8000"},
@@ -65,8 +64,6 @@ func TestPythonManualPageProgramsRun(t *testing.T) {
 			{"sending the digest", ""},
 			{`relaying with fence \d+`},
 			{`calling 127.0.0.1:\d+ with fence \d+`},
-			{"held: True"},
-			{"409"},
 		}
 		programs := h.programsOf("cmd/peer/manual/python.md", "python")
 		programs = slices.DeleteFunc(programs, recipeFile.MatchString) // see gunicorn_test.go

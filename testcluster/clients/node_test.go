@@ -117,7 +117,7 @@ func TestNodeManualPageProgramsRun(t *testing.T) {
 		run("scheduler.mjs")
 		h.awaitWaiters("scheduler", 1)
 
-		elsewhere := []string{"app/charge/route.js", "instrumentation.js", "mocked.test.cjs", "orders.cjs", "orders.test.cjs"}
+		elsewhere := []string{"app/charge/route.js", "instrumentation.js", "orders.cjs"}
 		if left := slices.Sorted(maps.Keys(unused)); !slices.Equal(left, elsewhere) {
 			h.Errorf("the manual's programs that were not run = %s, want only those of the Next.js and Jest tests: %s", left, elsewhere)
 		}
@@ -134,6 +134,8 @@ func TestNodeClientWorksUnderJest(t *testing.T) {
 	slow.Full(t)
 	inNodeProject(t, func(h *host) {
 		h.env = []string{"PEER_HTTP_ADDR=127.0.0.1:" + testenv.FreePort()}
+		const keepsErrors = `test("errors", () => expect(new LockTimeout()).toBeInstanceOf(require("@peerhq/client").PeerError));`
+		h.write("mocked.test.cjs", h.testingPageFile("js", "mocked.test.cjs")+keepsErrors)
 		h.runTool("jest", "mocked.test.cjs")
 		h.startDev()
 		h.runTool("jest", "orders.test.cjs")

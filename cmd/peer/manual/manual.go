@@ -18,7 +18,7 @@ var files embed.FS
 var Topics = []string{
 	"start", "moving", "install", "systemd", "kubernetes", "autoscaling", "configuration", "network", "security", "membership", "keys",
 	"discovery", "checks", "dns", "consul", "balancing", "locking", "cron", "leaders", "runs", "redis", "outages",
-	"python", "node", "go", "clients", "http", "troubleshooting", "warnings", "monitoring", "alerts", "metrics", "capacity",
+	"python", "node", "go", "clients", "testing", "http", "troubleshooting", "warnings", "monitoring", "alerts", "metrics", "capacity",
 	"upgrading", "declined",
 }
 
