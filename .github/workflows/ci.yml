@@ -11,7 +11,7 @@ permissions:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 45
+    timeout-minutes: 90 # twice what a run with an empty cache takes on two cores
     steps:
       - uses: actions/checkout@v4
         with:
