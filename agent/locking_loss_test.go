@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster"
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
@@ -101,4 +103,23 @@ tests:
 	if out, err := exec.Command(promtool, "test", "rules", file).CombinedOutput(); err != nil {
 		t.Errorf("promtool test rules failed: %v\n%s", err, out)
 	}
+}
+
+// Every candidate holds a slot in the election's list of candidates, but only the leader has work to lose.
+func TestOnlyTheLeadersLockCountsAsLost(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		w.StartRedis()
+		client := w.Start(testcluster.Spec{Name: "p0", Redis: true}).Client()
+		for _, name := range []string{"scheduler", api.RosterLock("scheduler")} {
+			if _, err := client.Acquire(w.Context(), name, api.LockOptions{TTL: time.Second}); err != nil {
+				w.Fatal(err)
+			}
+		}
+		w.Sleep(time.Minute)
+		metrics, err := client.Raw(w.Context(), "GET", "/metrics", nil, nil)
+		got := regexp.MustCompile(`peer_lock_lost_total.*expired.*`).Find(metrics)
+		if want := `peer_lock_lost_total{reason="expired"} 1`; err != nil || string(got) != want {
+			w.Errorf("the metrics have %q, %v; want %q", got, err, want)
+		}
+	})
 }

@@ -125,3 +125,35 @@ func TestMainSignalSparesChildrenUntilTheStopIsWidened(t *testing.T) {
 		})
 	}
 }
+
+// A wrapper's handler for a forwarded TERM starts a cleanup in a new process group, and then the lock
+// is lost. The cleanup must get TERM now, and not only KILL at the end of the grace period.
+func TestLostLockSendsTERMToARunningCleanup(t *testing.T) {
+	t.Parallel()
+	g, dir := startWithoutTimeouts(t, `exec 2>/dev/null
+		cleanup='trap "echo TERM >$D/log; exit" TERM; echo >$D/cleaning; while :; do sleep 0.01; done'
+		trap 'setsid sh -c "$cleanup"; exit' TERM
+		echo >$D/ready; while :; do sleep 0.01; done`, true)
+	await(t, dir+"/ready", "\n")
+	g.Signal(syscall.SIGTERM)
+	await(t, dir+"/cleaning", "\n")
+	g.Stop(time.Time{})
+	await(t, dir+"/log", "TERM\n")
+	if r := result(t, g); r.Killed {
+		t.Errorf("Result = %+v, want no KILL", r)
+	}
+}
+
+// The command has exited, and its process id may belong to another program by now.
+func TestMainSignalIsNotSentAfterTheCommandWasReaped(t *testing.T) {
+	t.Parallel()
+	g, dir := startWithoutTimeouts(t, leftover, true)
+	pidIn(t, dir+"/left")
+	reaped(t, g.PID())
+	<-g.Exited()
+	g.StopAsPlanned(guard.PlannedStop{Timeout: time.Hour, MainSignal: syscall.SIGUSR1})
+	g.Extend(deadlines(time.Second, time.Second)) // ends the leftover process
+	if r := result(t, g); !r.Planned || r.MainSignal != 0 {
+		t.Errorf("Result = %+v, want a planned stop without a signal to the main process", r)
+	}
+}
