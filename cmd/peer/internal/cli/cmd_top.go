@@ -64,6 +64,7 @@ var topTabs = []struct {
 	}},
 	{"services", func(ctx context.Context, c *api.Client, _ string, t *output.Table) error {
 		s, err := c.Services(ctx, api.ServicesQuery{})
+		sortProblemsFirst(s.Services)
 		drawServices(t, s, false, false, true)
 		return err
 	}},
