@@ -15,13 +15,14 @@ import (
 
 func helpCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:     "help",
-		Synopsis: "[COMMAND | TOPIC]",
-		Summary:  "show this list, or help on a command or topic",
+		Name:          "help",
+		Synopsis:      "[COMMAND | TOPIC]",
+		ShortSynopsis: "[COMMAND | TOPIC]",
+		Summary:       "show this list, or help on a command or topic",
 		Description: "Lists all commands and topics, or prints the help on one of them. `peer COMMAND --help` is the same.\n" +
 			"Any other word lists the sections of the manual that mention it, and a warning's code is explained.\n`peer man` writes it all as man pages.",
 		Group: groupSetup,
-		Args:  []cmdline.Arg{{Name: "COMMAND | TOPIC", Optional: true, Complete: completeHelpSubjects}, {Optional: true, Complete: completeHelpSubjects}},
+		Args:  []cmdline.Arg{{Name: "COMMAND | TOPIC", Optional: true, Complete: completeHelpSubjects}, {Optional: true, Repeats: true, Complete: completeHelpSubjects}},
 		Run: action(func(inv *invocation) error {
 			if len(inv.Args) == 0 {
 				return inv.PrintBody([]byte(overview()))
@@ -39,6 +40,10 @@ func helpCommand() *cmdline.Command {
 			for _, word := range inv.Args {
 				cmd = cmdline.Find(all, word)
 				if cmd == nil {
+					found := printSections(inv.Stdout, strings.Join(inv.Args, " "))
+					if found && len(all) == 0 { // word cannot be a mistyped subcommand
+						return exit.WithCode(exit.Usage, nil)
+					}
 					return cmdline.UnknownCommandError(parent, word, all)
 				}
 				parent = parent + word + " "
@@ -56,22 +61,31 @@ func searchManual(w io.Writer, words []string) error {
 	if meaning := manual.Warning(phrase); meaning != "" {
 		fmt.Fprintf(w, "The warning code %s: %s\n\n", phrase, meaning)
 	}
-	var rows [][2]string
-	for _, section := range manual.Search(phrase) {
-		rows = append(rows, [2]string{"peer help " + section.Topic, section.Heading})
-	}
 	kind, hint := helpHint(words[0])
-	if len(rows) == 0 {
+	found := printSections(w, phrase)
+	if !found {
 		if hint == "" {
 			return cmdline.UnknownCommandError("", words[0], nil)
 		}
 		return exit.Usagef("unknown %s %q; %s", kind, words[0], hint)
 	}
-	fmt.Fprintf(w, "These sections of the manual mention %q:\n%s\n", phrase, cmdline.Columns(rows))
 	if hint == "" {
 		return exit.WithCode(exit.Usage, nil)
 	}
 	return exit.WithCode(exit.Usage, errors.New(hint))
+}
+
+// printSections lists the sections of the manual that mention phrase, and reports whether there are any.
+func printSections(w io.Writer, phrase string) bool {
+	var rows [][2]string
+	for _, section := range manual.Search(phrase) {
+		rows = append(rows, [2]string{"peer help " + section.Topic, section.Heading})
+	}
+	if len(rows) == 0 {
+		return false
+	}
+	fmt.Fprintf(w, "These sections of the manual mention %q:\n%s\n", phrase, cmdline.Columns(rows))
+	return true
 }
 
 // helpHint returns advice on the command or topic that word may stand for, or "" for both results.
@@ -120,7 +134,7 @@ func overview() string {
 func completeHelpSubjects(call *cmdline.Call) []cmdline.Candidate {
 	all := App().Commands
 	if len(call.Args) > 0 {
-		if cmd := cmdline.Find(all, call.Args[0]); cmd != nil {
+		if cmd := cmdline.Find(all, call.Args[0]); cmd != nil && len(call.Args) == 1 {
 			return cmdline.CommandCandidates(cmd.Subcommands)
 		}
 		return nil
