@@ -342,7 +342,10 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 
 func (d *Detail) fillLock(s Snapshot) {
 	d.Command = sanitize(hint.Line("peer history %s", s.Query.Name))
-	d.JSON = apiPath("/v1/locks", s.Query.Name)
+	d.JSON = apiPath("/v1/history", s.Query.Name) // a free lock has nothing but its history
+	if slices.ContainsFunc(s.Locks.Locks, func(l api.Lock) bool { return l.Name == s.Query.Name }) {
+		d.JSON = apiPath("/v1/locks", s.Query.Name)
+	}
 	d.State = "freed"
 	d.Summary = "not held"
 	var holders []string

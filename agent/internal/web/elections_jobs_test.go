@@ -391,3 +391,15 @@ func TestFailedJobIsShownAsFailedWhileItRunsAgain(t *testing.T) {
 		t.Errorf("the job is shown as %s (%s), want failed, with a note on both runs", job.State, job.Note)
 	}
 }
+
+func TestJSONLinkOfAnIdleJobLeadsToItsHistory(t *testing.T) {
+	for name, want := range map[string]string{"idle": "/v1/history/idle", "busy": "/v1/locks/busy"} {
+		v := web.NewView(web.Snapshot{
+			Query: web.Query{Kind: web.KindLock, Name: name},
+			Locks: api.Locks{Locks: []api.Lock{{Name: "busy", Holder: &api.LockHolder{Node: "a"}}}},
+		})
+		if v.Detail.JSON != want {
+			t.Errorf("the JSON link of %s = %s, want %s", name, v.Detail.JSON, want)
+		}
+	}
+}

@@ -511,6 +511,24 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 		c.assertNone(t)
 	})
 
+	t.Run("a long host name leaves the cause visible", func(t *testing.T) {
+		a := newFakeAgent()
+		a.services = twoServices()
+		critical := &a.services.Services[1].Instances[1]
+		critical.Node = "ip-10-120-33-217.eu-central-1.compute.internal"
+		critical.HealthCause = "HTTP 503"
+		_, url := serveReal(t, a)
+		ctx, c := openTab(t, b)
+		for _, width := range []int64{1280, 390} {
+			run(t, ctx, chromedp.EmulateViewport(width, 800), chromedp.Navigate(url))
+			if !eval[bool](t, ctx, `[...document.querySelectorAll("#services li")].some((e) =>
+				e.innerText.includes("HTTP 503") && e.scrollWidth <= e.clientWidth && e.getBoundingClientRect().right <= innerWidth)`) {
+				t.Errorf("the cause is cut off at %d px, want it visible", width)
+			}
+		}
+		c.assertNone(t)
+	})
+
 	t.Run("1,000 members and 1,024 shards", func(t *testing.T) {
 		a := crowdedAgent()
 		for range 60 {
