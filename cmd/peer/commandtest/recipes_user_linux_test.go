@@ -19,9 +19,9 @@ func TestAdvisedSwitchOfUsersLetsTheCleanupFinish(t *testing.T) {
 	if os.Geteuid() != 0 {
 		testenv.Unavailable(t, "root", "only root can switch users")
 	}
-	line := findLines(t, "../manual/locking.md", `    peer lock (nightly -- .*) /usr/local/bin/backup`)[0]
+	line := findLines(t, "../manual/locking.md", `    peer lock (nightly -- .*\n.*) /usr/local/bin/backup`)[0]
 	const job = `trap 'trap "" TERM; sleep 3; echo cleaned up; exit' TERM; echo $(id -u) $HOME; while :; do sleep 0.1; done`
-	args := strings.Fields(strings.ReplaceAll(line, " app ", " 65534 "))
+	args := strings.Fields(strings.NewReplacer(" app ", " 65534 ", `\`, "").Replace(line))
 	p := peerLock(t, testredis.StartAny(t), append(args, "sh", "-c", job)...).start()
 	testenv.Eventually(t, "the job runs", func() bool { return p.out.Len() > 0 })
 	p.Process.Signal(syscall.SIGTERM)
