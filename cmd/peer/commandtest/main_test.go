@@ -326,13 +326,13 @@ func cmdExamples(ts *testscript.TestScript, _ bool, names []string) {
 		text := ""
 		indent := "    peer "
 		if v := cmdline.Find(cli.App().Commands, name); v != nil {
-			text = strings.ReplaceAll(v.Examples, "\\\n", "")
+			text = v.Examples
 			indent = "peer "
 		} else if page, ok := manual.Page(name); ok {
 			text = page
 		}
 		ran := 0
-		for line := range strings.Lines(text) {
+		for line := range strings.Lines(strings.ReplaceAll(text, "\\\n", "")) {
 			if indent == "peer " {
 				line = strings.TrimSpace(line)
 			}
