@@ -67,8 +67,9 @@ func TestServerReloadKeepsItsHealthPassing(t *testing.T) {
 	slow.Full(t)
 	// Both servers respond with the ID of the worker process.
 	files := map[string]string{
-		"nginx.conf": "pid pid; error_log stderr; events {} http { access_log off; server { listen 8080; return 200 $pid; } }",
-		"app.py":     "import os\ndef application(_, start):\n    start('200 OK', [])\n    return [b'%d' % os.getpid()]\n",
+		"nginx.conf": "pid pid; error_log stderr; events {} http { access_log off; server { listen 8080; return 200 $pid; } " +
+			"client_body_temp_path temp; proxy_temp_path temp; fastcgi_temp_path temp; scgi_temp_path temp; uwsgi_temp_path temp; }",
+		"app.py": "import os\ndef application(_, start):\n    start('200 OK', [])\n    return [b'%d' % os.getpid()]\n",
 	}
 	const hangUp = "kill -HUP $(cat pid)"
 	const upgrade = "kill -USR2 $(cat pid); until [ -s pid.oldbin ] && [ -s pid ]; do sleep 0.1; done; kill -QUIT $(cat pid.oldbin)"

@@ -428,6 +428,9 @@ func TestExampleNginxRoutesToRegisteredInstances(t *testing.T) {
 	testenv.Eventually(t, "the upstreams are written", func() bool { _, err := os.Stat(upstreams); return err == nil })
 	startTool(t, nginx, "-p", dir, "-c", conf, "-g", "daemon off;")
 	awaitBackends(t, addr, "a", "b")
+	if _, err := os.Stat(filepath.Join(dir, "temp")); err != nil {
+		t.Errorf("nginx uses the system's temporary directories, want its own: %v", err)
+	}
 	// An instance whose host name does not resolve is skipped without affecting the other
 	// instances.
 	if err := agentClient(t, at).Register(t.Context(), "web", api.Registration{ID: "lost", Addr: "lost.invalid", Port: 80}); err != nil {

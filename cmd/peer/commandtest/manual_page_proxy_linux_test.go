@@ -36,7 +36,8 @@ func startPageProxy(t *testing.T, a *agent.Agent) string {
 	addr := freeAddr()
 	conf := filepath.Join(dir, "nginx.conf")
 	text := "daemon off; master_process off; pid nginx.pid; error_log stderr; events {}\n" +
-		"http { access_log off; server { listen " + addr + ";\n" + location + "\n} }\n"
+		"http { client_body_temp_path temp; proxy_temp_path temp; fastcgi_temp_path temp; scgi_temp_path temp; uwsgi_temp_path temp;\n" +
+		"access_log off; server { listen " + addr + ";\n" + location + "\n} }\n"
 	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
