@@ -138,12 +138,28 @@ func TestEventAnswersReportMembersThatFail(t *testing.T) {
 		// p6's first attempts to respond are lost.
 		time.AfterFunc(19900*time.Millisecond, func() { w.CutOneWay(p[6:], p[:1]) })
 		time.AfterFunc(20500*time.Millisecond, w.Heal)
-		got, took := answersTo(w, p[0], api.SendRequest{Name: "deploy"}, 30*time.Second)
+		// When p3 is declared failed depends on memberlist's random probe order. It happens at the latest
+		// after p3 has been suspect for about 30 s, so the sender waits longer than that.
+		const wait = 40 * time.Second
+		sent := time.Now()
+		got, took := answersTo(w, p[0], api.SendRequest{Name: "deploy"}, wait)
 		wantAnswers(w, got, map[string]string{
 			"p0": "0", "p1": "unreachable", "p3": "unreachable", "p4": "unreachable", "p5": "timed_out", "p6": "0", "old": "cannot_answer",
 		})
-		if got["old"].ElapsedMS > 0 || got["p1"].ElapsedMS > 0 || got["p3"].ElapsedMS > 20_000 || got["p4"].ElapsedMS > 2000 || took.Round(time.Second) != 30*time.Second {
-			t.Errorf("answers after %v = %+v, want a total wait of 30s, with results for the members \"old\" and \"p1\" at once, \"p4\" within 2s and \"p3\" within 20s", took, got)
+		// A member that dies is reported as soon as the sender learns of its failure.
+		for name, want := range map[string]time.Duration{
+			"old": 0,
+			"p1":  0,
+			"p3":  w.Told(sent, p[:1], "failed", "p3", 35*time.Second),
+			"p4":  w.Told(sent, p[:1], "failed", "p4", time.Second+crashLimit),
+			"p5":  wait,
+		} {
+			if elapsed := got[name].ElapsedMS; elapsed != want.Milliseconds() {
+				t.Errorf("the result of %s came after %d ms, want %d ms", name, elapsed, want.Milliseconds())
+			}
+		}
+		if took.Round(time.Second) != wait {
+			t.Errorf("the answers took %v, want the full wait of %v", took, wait)
 		}
 	})
 }
