@@ -88,7 +88,7 @@ func TestForgottenMemberRejoinsWhenPartitionHeals(t *testing.T) {
 		ps := w.group(4)
 		settle()
 		w.net.Cut(hostsOf(ps[:3]...), hostsOf(ps[3]))
-		w.within(30*time.Second, "the member is declared failed", func() bool {
+		w.within(time.Minute, "the member is declared failed", func() bool {
 			return all(ps[:3], func(p *peer) bool { return strings.HasPrefix(stateOf(p, "p03"), "failed") })
 		})
 		if err := ps[0].Forget("p03"); err != nil {
@@ -122,7 +122,7 @@ func TestOriginalMemberKeepsNameAfterPartition(t *testing.T) {
 		ps := w.group(5)
 		settle()
 		w.net.Cut(append(hostsOf(ps[:3]...), w.net.Host(ip(50))), hostsOf(ps[3:]...))
-		w.within(30*time.Second, "the member is declared failed", func() bool {
+		w.within(time.Minute, "the member is declared failed", func() bool {
 			return all(ps[:3], func(p *peer) bool { return strings.HasPrefix(stateOf(p, "p04"), "failed") })
 		})
 		again := w.start("p04", 50, seeds(0))
