@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/agent/api"
 )
@@ -84,6 +85,33 @@ func TestOptionalAnnouncementStartsWithoutAnAgent(t *testing.T) {
 		}
 		if warnings := strings.Count(string(must(os.ReadFile(p.stderr))), "failed to announce"); warnings != 1 {
 			h.Errorf("stderr has %d \"failed to announce\" warnings, want 1", warnings)
+		}
+	})
+}
+
+// The process closes its announcement and exits while a request to announce it again is in flight.
+// Unless it releases that hold, the agent takes the exit for a crash.
+func TestCloseDuringAReconnectRemovesTheInstance(t *testing.T) {
+	inEach(t, packages, func(h *host) {
+		var holds, releases atomic.Int32
+		h.intercept(func(w http.ResponseWriter, r *http.Request) bool {
+			if strings.HasSuffix(r.URL.Path, "/release") {
+				releases.Add(1)
+				return false
+			}
+			attempt := holds.Add(1)
+			if attempt == 1 {
+				return refuse(w, api.KindStopping)
+			}
+			time.Sleep(300 * time.Millisecond) // a slow agent
+			return false
+		})
+		p := h.drive("announce", "optional")
+		p.expect("announced")
+		h.await("the client reconnects", func() bool { return holds.Load() > 1 })
+		p.exits()
+		if got := h.health(); got != "" || releases.Load() == 0 {
+			h.Errorf("health = %q after %d releases, want the instance released and removed", got, releases.Load())
 		}
 	})
 }

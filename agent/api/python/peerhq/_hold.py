@@ -14,6 +14,7 @@ from ._transport import Transport
 # All times are in seconds.
 REFUSAL_PAUSE = 1.0
 RELEASE_TIMEOUT = 3.0
+RECONNECT_POLL = 0.01
 
 
 class _Stream(NamedTuple):
@@ -33,6 +34,7 @@ class Hold:
         self._pid = 0
         self._closed = False
         self._deregisters = False
+        self._reconnecting = False
 
     async def open(self) -> None:
         self._pid = os.getpid()
@@ -69,7 +71,11 @@ class Hold:
         if self.is_active():
             self._deregisters = deregister
             self._closed = True
+            deadline = now() + RELEASE_TIMEOUT
             await self._disconnect()
+            # An attempt in flight releases what it gets, but only if this process is still running.
+            while deregister and self._reconnecting and now() < deadline:
+                await self._transport.runtime.sleep(RECONNECT_POLL)
 
     def is_active(self) -> bool:
         return not self._closed and self._pid == os.getpid()
@@ -94,12 +100,19 @@ class Hold:
     async def _reconnect(self) -> None:
         await self._transport.runtime.sleep(RETRY_PAUSE)
         try:
-            if self.is_active():
-                await self._connect(now() + self._transport.timeout)
+            await self._connect_unless_closed()
         except Exception as error:  # nobody else would see it
             self._log_failure(error)
             if not _is_agent_down(error):
                 await self._transport.runtime.sleep(REFUSAL_PAUSE - RETRY_PAUSE)
+
+    async def _connect_unless_closed(self) -> None:
+        self._reconnecting = True  # before the check, so that `close` cannot miss this attempt
+        try:
+            if self.is_active():
+                await self._connect(now() + self._transport.timeout)
+        finally:
+            self._reconnecting = False
 
     def _log_failure(self, error: Exception) -> None:
         reason = "the agent is down" if _is_agent_down(error) else str(error)
