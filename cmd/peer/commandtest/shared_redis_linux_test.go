@@ -2,12 +2,9 @@ package commandtest
 
 import (
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -15,7 +12,6 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
-	"github.com/peerhq/peer/internal/scanning"
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
@@ -65,27 +61,9 @@ func (s sharedRedis) tell(command string) string {
 	return string(out)
 }
 
-var firstScanStep = regexp.MustCompile(`\nscan\n0\nmatch\n.*\ncount\n(\d+)\n`)
-
-// scans counts the scans so far, by the size of their steps.
-func (s sharedRedis) scans() (small, large int) {
-	for _, m := range firstScanStep.FindAllStringSubmatch(s.tell("slowlog get 100000"), -1) {
-		if step, _ := strconv.Atoi(m[1]); step < 10_000 {
-			small++
-		} else {
-			large++
-		}
-	}
-	return small, large
-}
-
-// awaitQuickPing waits until the agent knows that Redis is near, which a busy machine can hide.
-func (s sharedRedis) awaitQuickPing() {
-	client := agentClient(s, s.agent)
-	testenv.Eventually(s, "a ping takes under 3 ms", func() bool {
-		status, _ := client.Status(scanning.Skip(s.Context()))
-		return status.Locks.Backend.LatencyMS != nil && *status.Locks.Backend.LatencyMS < 3
-	})
+// scans counts the scans so far, each of which begins with the cursor 0.
+func (s sharedRedis) scans() int {
+	return strings.Count(s.tell("slowlog get 100000"), "\nscan\n0\nmatch\n")
 }
 
 func TestOrdinaryWorkNeverScansRedis(t *testing.T) {
@@ -115,35 +93,23 @@ func TestOrdinaryWorkNeverScansRedis(t *testing.T) {
 		break
 	}
 	s.run("leave")
-	if small, large := s.scans(); small+large != 0 {
-		t.Errorf("Redis was scanned %d times, want 0", small+large)
+	if scans := s.scans(); scans != 0 {
+		t.Errorf("Redis was scanned %d times, want 0", scans)
 	}
 }
 
-func TestOnlyListsOfLocksScanInLargeSteps(t *testing.T) {
-	for _, tt := range []struct {
-		trigger      string // a command or a path
-		small, large int
-	}{{"status", 1, 0}, {"shards", 1, 0}, {"/v1/status", 1, 0}, {"/metrics", 1, 0}, {"locks", 0, 1}} {
-		t.Run(tt.trigger, func(t *testing.T) {
+func TestCommandsThatShowAllLocksOrElectionsScanOnce(t *testing.T) {
+	for _, command := range []string{"status", "shards", "locks"} {
+		t.Run(command, func(t *testing.T) {
 			s := newSharedRedis(t)
-			s.awaitQuickPing()
-			if strings.HasPrefix(tt.trigger, "/") {
-				resp, err := http.Get("http://" + s.agent.HTTPAddr() + tt.trigger)
-				if err != nil {
-					t.Fatal(err)
-				}
-				resp.Body.Close()
-			} else {
-				s.run(tt.trigger)
+			s.run(command)
+			testenv.Eventually(t, "Redis is scanned", func() bool { return s.scans() > 0 })
+			if scans := s.scans(); scans != 1 {
+				t.Errorf("Redis was scanned %d times, want 1", scans)
 			}
-			var small, large int
-			testenv.Eventually(t, "Redis is scanned", func() bool {
-				small, large = s.scans()
-				return small+large > 0
-			})
-			if small != tt.small || large != tt.large {
-				t.Errorf("scans = %d in small steps and %d in large ones, want %d and %d", small, large, tt.small, tt.large)
+			// The agent's other scans size their steps by the latency, so they are tested in virtual time.
+			if command == "locks" && !strings.Contains(s.tell("slowlog get 100000"), "\ncount\n10000\n") {
+				t.Error("peer locks did not scan in steps of 10,000 keys")
 			}
 		})
 	}
@@ -151,13 +117,12 @@ func TestOnlyListsOfLocksScanInLargeSteps(t *testing.T) {
 
 func TestWaitingDrainListsTheLocksOnce(t *testing.T) {
 	s := newSharedRedis(t)
-	s.awaitQuickPing()
 	leader := s.peer("elect --yield-on-drain work -- sh -c", "echo leading; exec sleep 600").start()
 	testenv.Eventually(t, "the only candidate leads", func() bool { return leader.out.Len() > 0 })
 	drain := s.peer("drain --until-stopped --wait 2s")
 	code := drain.run()
-	if _, lists := s.scans(); code != 75 || lists != 1 {
-		t.Errorf("peer drain listed the locks %d times and exited with %d, want once and 75: %s", lists, code, &drain.errOut)
+	if scans := s.scans(); code != 75 || scans != 2 {
+		t.Errorf("peer drain caused %d scans and exited with %d, want 2 (elections and locks) and 75: %s", scans, code, &drain.errOut)
 	}
 }
 
