@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"maps"
 	"net/http"
 	"net/url"
@@ -74,12 +75,24 @@ func (d *decoder) decodeObject(data []byte, into any) error {
 			known[joined] = all[key]
 		}
 	}
-	dec := json.NewDecoder(bytes.NewReader(encodeJSON(known)))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(into); err != nil {
-		return statusError(http.StatusBadRequest, "Request decode failed: %s", text.JSONError(err))
+	for _, key := range slices.Sorted(maps.Keys(known)) {
+		if err := decodeField(key, known[key], into); err != nil {
+			return statusError(http.StatusBadRequest, "Request decode failed: %s", text.JSONError(err, into))
+		}
 	}
 	return nil
+}
+
+// decodeField decodes one field of the struct that into points to. A type error always names the
+// field, which Go 1.27 omits if the error comes from an UnmarshalJSON method.
+func decodeField(key string, value json.RawMessage, into any) error {
+	dec := json.NewDecoder(bytes.NewReader(encodeJSON(map[string]json.RawMessage{key: value})))
+	dec.DisallowUnknownFields()
+	err := dec.Decode(into)
+	if typeErr, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		typeErr.Field = cmp.Or(typeErr.Field, key)
+	}
+	return err
 }
 
 // A duration is decoded from a string such as "10s", or from a number of nanoseconds.

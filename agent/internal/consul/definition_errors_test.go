@@ -17,6 +17,8 @@ func TestWrongTypeErrorNamesTheKey(t *testing.T) {
 		{"tags", "a", "Tags: want a list, not a string"},
 		{"check", "ttl", `want a JSON object, not "ttl"`},
 		{"check", map[string]any{"http": []any{"a"}}, "HTTP: want a string, not a list"},
+		{"check", map[string]any{"ttl": []any{"a"}}, "TTL: want a whole number, not a list"},
+		{"tags", []any{"a", []any{"b"}}, "Tags: want a string, not a list"},
 	} {
 		_, _, err := ServiceFromFile(map[string]any{"name": "web", tt.key: tt.value})
 		if err == nil || !strings.HasPrefix(err.Error(), tt.want) {

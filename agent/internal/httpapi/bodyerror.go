@@ -27,7 +27,7 @@ func fixForBody(err error, body []byte, t reflect.Type) string {
 
 // fixForType says how to write the type of value that the decoder expected.
 func fixForType(err *json.UnmarshalTypeError) string {
-	if strings.HasSuffix(err.Field, "_ms") && err.Type.Kind() == reflect.Int64 {
+	if strings.HasSuffix(strings.ToLower(err.Field), "_ms") && err.Type.Kind() == reflect.Int64 {
 		return "send a whole number of milliseconds without quotes, such as 30000 for 30 seconds"
 	}
 	switch t := indirect(err.Type); t.Kind() {

@@ -136,7 +136,7 @@ func (r *request) decodeBody(v any) error {
 	d.DisallowUnknownFields()
 	if err := d.Decode(v); err != nil {
 		// Released clients match the start of the detail, so suggestions belong in the fix.
-		return badRequest(fixForBody(err, raw, reflect.TypeOf(v)), "the body does not parse: %s", text.JSONError(err))
+		return badRequest(fixForBody(err, raw, reflect.TypeOf(v)), "the body does not parse: %s", text.JSONError(err, v))
 	}
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return badRequest("send one JSON value", "the body has more than one JSON value")

@@ -1,18 +1,16 @@
 package text
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"io"
 	"reflect"
-	"slices"
 	"strings"
-	"unicode"
-	"unicode/utf8"
 )
 
-// JSONError describes a JSON decoding error without the names of Go types.
-func JSONError(err error) string {
+// JSONError describes an error from decoding JSON into target, without the names of Go types.
+func JSONError(err error, target any) string {
 	var typeErr *json.UnmarshalTypeError
 	if !errors.As(err, &typeErr) {
 		if errors.Is(err, io.ErrUnexpectedEOF) {
@@ -27,23 +25,39 @@ func JSONError(err error) string {
 			got += " (write it without a decimal point or an exponent)"
 		}
 	}
-	return describeJSONField(typeErr.Field) + ": want " + describeJSONType(typeErr.Type) + ", not " + got
+	return describeJSONField(reflect.TypeOf(target), typeErr.Field) + ": want " + describeJSONType(typeErr.Type) + ", not " + got
 }
 
-// describeJSONField returns the path of a field as the client wrote it. The keys of one API begin in
-// the same letter case, so a part in the other case is the Go name of an embedded struct.
-func describeJSONField(field string) string {
-	if field == "" {
-		return "the body"
+// describeJSONField returns the parts of path that are JSON fields of t, as the API spells them. The
+// rest of path depends on the compiler: Go 1.26 adds the names of embedded structs, and Go 1.27 adds
+// list positions and map keys.
+func describeJSONField(t reflect.Type, path string) string {
+	var names []string
+	for key := range strings.SplitSeq(path, ".") {
+		if name, fieldType := findJSONField(t, key); fieldType != nil {
+			names = append(names, name)
+			t = fieldType
+		}
 	}
-	capitalized := func(name string) bool {
-		first, _ := utf8.DecodeRuneInString(name)
-		return unicode.IsUpper(first)
+	return cmp.Or(strings.Join(names, "."), "the body")
+}
+
+// findJSONField returns the name and type of the field that key selects in t or in its elements. The
+// type is nil if there is no such field.
+func findJSONField(t reflect.Type, key string) (string, reflect.Type) {
+	switch t.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Map:
+		return findJSONField(t.Elem(), key)
+	case reflect.Struct:
+		for _, field := range reflect.VisibleFields(t) {
+			tag, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			name := cmp.Or(tag, field.Name)
+			if !field.Anonymous && strings.EqualFold(name, key) {
+				return name, field.Type
+			}
+		}
 	}
-	path := strings.Split(field, ".")
-	key := path[len(path)-1]
-	path = slices.DeleteFunc(path, func(name string) bool { return capitalized(name) != capitalized(key) })
-	return strings.Join(path, ".")
+	return "", nil
 }
 
 // describeJSONType describes the JSON value that decodes into t, for an error message.
