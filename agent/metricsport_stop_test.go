@@ -77,6 +77,7 @@ func TestMetricsPortFinishesScrapesButDoesNotWaitForIdleClients(t *testing.T) {
 			if got := string(<-response); !strings.Contains(got, tt.wantBody) {
 				t.Errorf("%s: the response = %q, want it to contain %q", tt.name, got, tt.wantBody)
 			}
+			time.Sleep(time.Second) // Go 1.27's server sleeps for 500 ms after an unfinished body, and must end in the bubble
 		})
 	}
 }

@@ -136,6 +136,7 @@ func TestInvalidRequestIsNotRetriedOrBlamedOnPeer(t *testing.T) {
 				t.Errorf("peer %s = %+v, want no recorded failures and no load", s.ID, s)
 			}
 		}
+		time.Sleep(time.Second) // Go 1.27's server sleeps for 500 ms after an unfinished body, and must end in the bubble
 	})
 }
 
