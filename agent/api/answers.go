@@ -78,7 +78,7 @@ func (c *Client) SendAndWait(ctx context.Context, r SendRequest, wait time.Durat
 		if c.timeout > 0 {
 			defer time.AfterFunc(c.timeout+max(wait, 0), func() { cancel(errTimeout) }).Stop()
 		}
-		resp, err := c.send(rctx, http.MethodPost, "/v1/events/wait", nil, body, "application/x-ndjson")
+		resp, err := c.openStream(rctx, http.MethodPost, "/v1/events/wait", nil, body, "application/x-ndjson")
 		if err != nil {
 			yield(Answer{}, c.explain(ctx, rctx, err))
 			return

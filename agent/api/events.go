@@ -153,7 +153,7 @@ func (c *Client) events(ctx context.Context, q url.Values) iter.Seq2[Event, erro
 		silence := time.AfterFunc(eventSilence, func() { cancel(errSilent) })
 		defer silence.Stop()
 
-		resp, err := c.send(sctx, http.MethodGet, "/v1/events", q, nil, "text/event-stream")
+		resp, err := c.openStream(sctx, http.MethodGet, "/v1/events", q, nil, "text/event-stream")
 		if err != nil {
 			yield(Event{}, c.explain(ctx, sctx, err))
 			return

@@ -22,7 +22,7 @@ type heldStream struct {
 func (c *Client) openHeldStream(ctx context.Context, path string, body []byte) (*heldStream, error) {
 	var conn net.Conn
 	trace := &httptrace.ClientTrace{GotConn: func(got httptrace.GotConnInfo) { conn = got.Conn }}
-	resp, err := c.send(httptrace.WithClientTrace(ctx, trace), http.MethodPost, path, nil, body, "application/x-ndjson")
+	resp, err := c.openStream(httptrace.WithClientTrace(ctx, trace), http.MethodPost, path, nil, body, "application/x-ndjson")
 	if err != nil {
 		return nil, err
 	}
