@@ -69,8 +69,12 @@ func TestNodePackageLoadsAndSupportsSignalsAndBatches(t *testing.T) {
 	inNodeProject(t, func(h *host) { h.runTool("node", "package.mjs") })
 }
 
+// withoutProxy is for programs that call fetch themselves. Unlike our client, a recent Node's fetch
+// uses the dead proxy in the drivers' environment.
+const withoutProxy = "http_proxy="
+
 func TestNodeClientHandlesSignals(t *testing.T) {
-	inNodeProject(t, func(h *host) { h.runTool("node", "signals.mjs") })
+	inNodeProject(t, func(h *host) { h.runTool("env", withoutProxy, "node", "signals.mjs") })
 }
 
 func TestNodeBatchKeepsItsLocks(t *testing.T) {
@@ -82,7 +86,7 @@ func TestNodeManualPageProgramsRun(t *testing.T) {
 		unused := nodePagePrograms()
 		run := func(name string) *process {
 			delete(unused, name)
-			return h.start(append(h.env, "HOST=127.0.0.1", "PORT=0"), "node", h.path(name))
+			return h.start(append(h.env, "HOST=127.0.0.1", "PORT=0", withoutProxy), "node", h.path(name))
 		}
 		server := run("server.cjs")
 		h.awaitHealth("passing")
