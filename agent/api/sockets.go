@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 // SocketHeader is the header of every answer over TCP with the path of the agent's unix
@@ -125,12 +128,22 @@ func dialSocket(ctx context.Context, dial dialFunc, path string) (net.Conn, erro
 // accepts, or else at DefaultAddr.
 func dialLocal(dial dialFunc) dialFunc {
 	return func(ctx context.Context, _, _ string) (net.Conn, error) {
+		denied := ""
 		for _, path := range defaultSockets() {
-			if c, err := dialSocket(ctx, dial, path); err == nil {
+			c, err := dialSocket(ctx, dial, path)
+			if err == nil {
 				return c, nil
 			}
+			// A directory that cannot be inspected, as in another user's HOME, is no sign of an agent.
+			if neterr.DeniedSocket(err) && checkSocketDir(filepath.Dir(path)) == nil {
+				denied = cmp.Or(denied, path)
+			}
 		}
-		return dial(ctx, "tcp", DefaultAddr)
+		c, err := dial(ctx, "tcp", DefaultAddr)
+		if err != nil && denied != "" {
+			return nil, &neterr.DeniedSocketError{Path: denied, PortErr: err}
+		}
+		return c, err
 	}
 }
 

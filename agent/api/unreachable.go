@@ -36,6 +36,7 @@ func (e *UnreachableError) Explain() (cause, fix string) {
 	var lookup *net.DNSError
 	var untrusted *untrustedError
 	var foreign *foreignError
+	var denied *neterr.DeniedSocketError
 	var ca x509.UnknownAuthorityError
 	var alert *net.OpError // crypto/tls has no exported type for an alert over TCP
 	switch {
@@ -48,8 +49,10 @@ func (e *UnreachableError) Explain() (cause, fix string) {
 			naming.Choose("Credentials.CertFile and KeyFile", "--cert-file and --key-file"), EnvCertFile, EnvKeyFile)
 	case errors.As(e.Err, &foreign):
 		return fmt.Sprintf("the server at %s is not a peer agent (%v)", e.Addr, foreign), elsewhere
+	case errors.As(e.Err, &denied):
+		return fmt.Sprintf("not allowed to open %s (permission denied), and no agent answers at %s", denied.Path, e.Addr), neterr.DeniedSocketFix
 	case errors.Is(e.Err, fs.ErrPermission):
-		return fmt.Sprintf("not allowed to open %s, because this user cannot access its directory", e.Addr), "run as the agent's user, or " + elsewhere
+		return fmt.Sprintf("not allowed to open %s (permission denied)", e.Addr), neterr.DeniedSocketFix + ", or " + elsewhere
 	case errors.As(e.Err, &lookup) && lookup.IsNotFound:
 		return fmt.Sprintf("no agent answers at %s (%v)", e.Addr, e.Err), "check the host name, or " + elsewhere
 	case neterr.Refused(e.Err) && isRemoteAddr(e.Addr):

@@ -62,6 +62,7 @@ function errorOf({ type = "bad-answer", detail = "the call was refused", fix = "
  * @returns {Unavailable}
  */
 function unavailable(endpoint, cause) {
+  if (endpoint.socketPath && isDenial(cause)) return deniedSocket(endpoint, cause);
   const { code = "", syscall, message } = /** @type {NodeJS.ErrnoException} */ (cause);
   let type = "unreachable";
   let fix = "see `peer status`";
@@ -75,6 +76,17 @@ function unavailable(endpoint, cause) {
     type = { ECONNRESET: "cut", EPIPE: "cut", ETIMEDOUT: "timeout" }[code] ?? "bad-answer";
   }
   return new Unavailable(`the agent at ${nameOf(endpoint)}: ${message || code}`, type, fix, { cause });
+}
+
+/** @param {any} cause the error of a socket @returns {boolean} */
+function isDenial(cause) {
+  return cause?.syscall === "connect" && ["EACCES", "EPERM"].includes(cause.code);
+}
+
+/** @param {import("./address.js").Endpoint} endpoint @param {unknown} cause @returns {Unavailable} */
+function deniedSocket(endpoint, cause) {
+  const fix = "check the permissions of the socket and its directory, and any SELinux policy (see `peer help install`)";
+  return new Unavailable(`the agent at ${nameOf(endpoint)}: permission denied`, "unreachable", fix, { cause });
 }
 
 /** @param {string} code @param {string} message @returns {Error} */
@@ -112,8 +124,10 @@ module.exports = {
   PeerError,
   Unavailable,
   errorOf,
+  deniedSocket,
   hasType,
   isCausedBy,
+  isDenial,
   socketError,
   typeOf,
   unavailable,

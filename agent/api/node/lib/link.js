@@ -7,7 +7,7 @@
 const { defaultPort, defaultSockets, parseAddress } = require("./address.js");
 const { http, https } = require("./builtins.js");
 const { tlsFromEnvironment } = require("./credentials.js");
-const { hasType, socketError, unavailable } = require("./errors.js");
+const { deniedSocket, hasType, isDenial, socketError, unavailable } = require("./errors.js");
 const { exchange } = require("./exchange.js");
 const { now, sleep } = require("./waiting.js");
 
@@ -89,10 +89,20 @@ class Link {
    */
   async #search({ connectDeadline, signal, background }) {
     const options = { deadline: connectDeadline, connectDeadline, signal, background };
+    /** @type {Endpoint | undefined} */
+    let denied;
     for (const endpoint of defaultSockets()) {
-      if (await this.#sendIfReachable(endpoint, PROBE, options)) return endpoint;
+      try {
+        await this.#sendTo(endpoint, PROBE, options);
+        return endpoint;
+      } catch (error) {
+        if (!hasType(error, "unreachable")) throw error;
+        if (isDenial(/** @type {Error} */ (error).cause)) denied ??= endpoint;
+      }
     }
-    const { headers } = await this.#sendTo(defaultPort, PROBE, options);
+    const { headers } = await this.#sendTo(defaultPort, PROBE, options).catch((error) => {
+      throw denied && hasType(error, "unreachable") ? deniedSocket(denied, error.cause) : error;
+    });
     const path = String(headers["x-peer-socket"]);
     const hasSocket = path.startsWith("/") && (await this.#sendIfReachable(parseAddress(path), PROBE, options));
     return hasSocket ? parseAddress(path) : defaultPort;

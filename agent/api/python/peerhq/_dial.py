@@ -14,6 +14,7 @@ from ._http import Request
 from ._runtime import Runtime
 
 BACKLOG_PAUSE = 0.01  # seconds
+DENIED_FIX = "check the permissions of the socket and its directory, and any SELinux policy (see `peer help install`)"
 
 
 class Dialer:
@@ -42,6 +43,8 @@ class Dialer:
             return await self._find(deadline, may_be_restarting)
         except (OSError, ValueError) as error:
             where = endpoint or self._found or Endpoint()
+            if where.path and isinstance(error, PermissionError):
+                raise _denied(where) from error
             raise Unavailable(f"cannot connect to the agent at {where}: {error}", "unreachable", _fix(error)) from error
 
     def socket_paths(self) -> list[str]:
@@ -66,10 +69,20 @@ class Dialer:
 
     async def _search(self, deadline: float) -> Connection:
         """Tries the default sockets, then the socket that the default port names, and then that port."""
+        denied: Endpoint | None = None
         for endpoint in default_sockets():
-            with contextlib.suppress(OSError):
+            try:
                 return await self._dial(endpoint, deadline)
-        with contextlib.closing(await self._dial(Endpoint(), deadline)) as probe:
+            except OSError as error:
+                if isinstance(error, PermissionError):
+                    denied = denied or endpoint
+        try:
+            probe = await self._dial(Endpoint(), deadline)
+        except OSError as error:
+            if denied:
+                raise _denied(denied) from error
+            raise
+        with contextlib.closing(probe):
             await probe.send(Request("GET", "/livez").encode(probe.endpoint, None), deadline)
             path = (await probe.receive(deadline)).header("x-peer-socket")
         with contextlib.suppress(OSError):
@@ -116,6 +129,10 @@ class Dialer:
                 context.load_cert_chain(certificate, key)
             self._loaded_tls = context
         return self._loaded_tls
+
+
+def _denied(endpoint: Endpoint) -> Unavailable:
+    return Unavailable(f"cannot connect to the agent at {endpoint}: permission denied", "unreachable", DENIED_FIX)
 
 
 def _fix(error: Exception) -> str:

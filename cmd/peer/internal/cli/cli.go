@@ -18,6 +18,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
+	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/scanning"
@@ -99,6 +100,11 @@ func action(run func(*invocation) error) func(*cmdline.Call) error {
 		err := run(inv)
 		if _, ok := errors.AsType[*api.UnreachableError](err); ok && inv.locator.ConfigErrorHint() != "" {
 			return hintedError{err, inv.locator.ConfigErrorHint()}
+		}
+		if errors.As(err, new(*api.UnreachableError)) || errors.As(err, new(*locker.NoAgentError)) {
+			if hint := inv.locator.DeniedSocketHint(); hint != "" {
+				return hintedError{err, hint}
+			}
 		}
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/neterr"
 	"github.com/peerhq/peer/internal/warning"
 )
 
@@ -143,6 +144,9 @@ func diagnoseHost(inv *invocation, unreachable *api.UnreachableError, name strin
 	fix := "fix the problems below, if any, and start the agent: `systemctl start peer`, or `peer agent`"
 	if errors.Is(unreachable, os.ErrDeadlineExceeded) {
 		fix = "the agent's process hangs: `systemctl kill --signal=QUIT peer` writes its stacks to the log, and restarts it"
+	}
+	if neterr.DeniedSocket(unreachable) {
+		fix = neterr.DeniedSocketFix
 	}
 	d.Findings = append([]api.Finding{{About: []string{"agent"}, Code: warning.NoAgent, Text: why, Fix: fix}}, d.Findings...)
 	if name != "" {

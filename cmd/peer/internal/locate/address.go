@@ -16,6 +16,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/neterr"
 )
 
 // envAddr returns the agent's address from the environment, or "". The same variables also
@@ -143,6 +144,28 @@ func findAgent(cfg agent.Config, addrs []string) string {
 		c.Close()
 		if err == nil && t.Node == nameOrHostname(cfg.Name) {
 			return addr
+		}
+	}
+	return ""
+}
+
+// DeniedSocketHint returns a hint for an "agent unreachable" error if Client chose the configured port
+// and this process may not open a default socket. Otherwise it returns "".
+func (l *Locator) DeniedSocketHint() string {
+	l.mu.Lock()
+	sockets := l.triedSockets
+	l.mu.Unlock()
+	for _, addr := range sockets {
+		path := strings.TrimPrefix(addr, "unix://")
+		if _, err := os.Stat(filepath.Dir(path)); err != nil {
+			continue // for example in another user's HOME
+		}
+		conn, err := net.Dial("unix", path)
+		if err == nil {
+			conn.Close()
+		}
+		if neterr.DeniedSocket(err) {
+			return "the agent may be running, but " + path + " cannot be opened (permission denied): " + neterr.DeniedSocketFix
 		}
 	}
 	return ""

@@ -37,6 +37,8 @@ type Locator struct {
 	// configErr is the error from reading the agent's address in the configuration file. It is
 	// printed only if no agent answers.
 	configErr error
+	// triedSockets are the default sockets that Client tried before it chose a configured port.
+	triedSockets []string
 	// pipedOptions caches credentials that come from a pipe, which can be read only once.
 	pipedOptions []api.Option
 }
@@ -67,6 +69,9 @@ func (l *Locator) Client(opts ...api.Option) (*api.Client, error) {
 		hasSocket := cfg.HTTP.Socket != "none" && len(api.SocketDirs()) > 0
 		if files.TokenFile == "" && !hasSocket {
 			authOpts = append(authOpts, fallbackTokenOptions(cfg.HTTP.TokenFile)...)
+		}
+		if hasSocket && addr != "" && addr == tcpAddr(cfg) {
+			l.triedSockets = defaultSockets(cfg.Name)
 		}
 	}
 	c, err := api.NewClient(addr, append(authOpts, opts...)...)

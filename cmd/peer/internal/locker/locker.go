@@ -11,6 +11,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/neterr"
 	"github.com/peerhq/peer/internal/recorder"
 	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
@@ -118,6 +119,9 @@ type NoAgentError struct {
 }
 
 func (e *NoAgentError) Error() string {
+	if neterr.DeniedSocket(e.Err) {
+		return (&api.UnreachableError{Addr: e.Addr, Err: e.Err}).Error()
+	}
 	return "no Redis is configured for this user, and no agent answers at " + e.Addr + " to hold the lock (" + e.Err.Error() +
 		"): start an agent, or set --redis URL, PEER_REDIS_URL, or redis.url in /etc/peer/peer.yaml"
 }

@@ -1,0 +1,76 @@
+//go:build linux
+
+package clients_test
+
+import (
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// besideAgent runs the shell command setUp after starting an agent with flags in new namespaces. Drivers
+// then run there without capabilities, so that file modes can stand in for an SELinux policy.
+func (h *host) besideAgent(flags, setUp string) {
+	h.wrapper = []string{"unshare", "--net", "--pid", "--mount-proc", "--fork", "--kill-child"}
+	if err := exec.Command(h.wrapper[0], append(h.wrapper[1:], "ip", "link")...).Run(); err != nil {
+		testenv.Unavailable(h, "netns", "needs root and ip")
+	}
+	h.env = nil
+	h.wrapper = append(h.wrapper, "sh", "-ec", `mount -t tmpfs none /run; ip link set lo up
+		"$0" agent --name a `+flags+` 2>/dev/null &
+		until "$0" health --ready >/dev/null 2>&1; do sleep 0.1; done
+		`+setUp+`
+		setpriv --inh-caps=-all --bounding-set=-all "$@"`, testenv.Binary(h))
+}
+
+const denySocket = "chmod 0 /run/peer/peer.sock"
+
+func (p *process) wantDenial(want bool) {
+	p.t.Helper()
+	message := string(must(os.ReadFile(p.stderr)))
+	for _, part := range []string{"permission denied", "/run/peer/peer.sock", "SELinux"} {
+		if strings.Contains(message, part) != want {
+			p.t.Errorf("the error contains %q = %v, want %v: %s", part, !want, want, message)
+		}
+	}
+}
+
+func TestClientsNameADeniedSocket(t *testing.T) {
+	inEach(t, []string{"python", "node", "go"}, func(h *host) {
+		for setUp, denied := range map[string]bool{
+			denySocket: true,
+			denySocket + "; export PEER_HTTP_ADDR=/run/peer/peer.sock":                true,
+			"rm -r /run/peer; mkdir -m 0 /run/home; export XDG_RUNTIME_DIR=/run/home": false,
+		} {
+			h.besideAgent("--http=none", setUp)
+			p := h.drive("lock", "demo", forMinute, "0", exclusive)
+			p.expect("error Unavailable unreachable")
+			p.wantDenial(denied)
+		}
+
+		// If the port answers, the request reaches the agent, which has no Redis.
+		h.besideAgent("", denySocket)
+		p := h.drive("lock", "demo", forMinute, "0", exclusive)
+		p.expect(`error \w+ no-redis`)
+		p.wantDenial(false)
+	})
+}
+
+func TestCommandsNameADeniedSocket(t *testing.T) {
+	inEach(t, []string{"shell"}, func(h *host) {
+		otherPort := h.write("peer.yaml", "http: {addr: '127.0.0.1:7990'}")
+		h.besideAgent("--http=none", denySocket+"; touch -d 2001-01-01 /run/peer /run/peer/*")
+		for _, command := range []string{"members", "lock demo -- true", "members --config " + otherPort, "lock --config " + otherPort + " demo -- true"} {
+			p := h.start(nil, slices.Concat(h.wrapper, []string{testenv.Binary(h)}, strings.Fields(command))...)
+			<-p.ended
+			if got := p.cmd.ProcessState.ExitCode(); got != 69 {
+				h.Errorf("peer %s exited with status %d, want 69", command, got)
+			}
+			p.wantDenial(true)
+		}
+	})
+}
