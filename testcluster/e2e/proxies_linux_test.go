@@ -223,7 +223,7 @@ func (f failedRequest) String() string { return f.err.Error() }
 func (p *proxy) unexpectedFailures(crashedAt time.Time) []failedRequest {
 	later := slices.DeleteFunc(slices.Clone(p.failures), func(f failedRequest) bool { return f.sentAt.Before(crashedAt) })
 	switch p.name {
-	case "haproxy", "traefik":
+	case "haproxy", "nginx", "traefik":
 		// The examples keep idle connections for about 50 ms, in which at most three requests are sent.
 		if len(later) <= 3 {
 			return nil

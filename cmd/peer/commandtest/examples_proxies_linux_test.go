@@ -1,0 +1,78 @@
+package commandtest
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// HAProxy 3.3 and later refuse two proxies with one name, which the installed version may accept.
+func TestExampleHAProxyHasNoDuplicateNames(t *testing.T) {
+	cfg, err := os.ReadFile("../examples/haproxy/haproxy.cfg")
+	if err != nil {
+		t.Fatal(err)
+	}
+	sections := regexp.MustCompile(`(?m)^(?:frontend|backend|listen) +(\S+)`).FindAllStringSubmatch(string(cfg), -1)
+	names := map[string]bool{}
+	for _, section := range sections {
+		names[section[1]] = true
+	}
+	if len(sections) == 0 || len(names) != len(sections) {
+		t.Errorf("haproxy.cfg has the sections %q, want a different name for each", sections)
+	}
+}
+
+// startNginxExample runs the example in front of server, which must respond to GET / with "a". Other
+// users cannot enter the example's directory. It returns nginx's address.
+func startNginxExample(t *testing.T, server *httptest.Server) string {
+	nginx := requireTool(t, "nginx")
+	requireTool(t, "jq")
+	dir := t.TempDir()
+	if err := os.Chmod(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	addr := freeAddr()
+	conf := copyExample(t, dir, "nginx/nginx.conf", "127.0.0.1:8000", addr)
+	reload := exec.Command(copyExample(t, dir, "nginx/reload-nginx"), filepath.Join(dir, "web.conf"))
+	reload.Env = append(os.Environ(), "NGINX_COMMAND=true", "PEER_WATCH_SERVICE=web")
+	port := server.Listener.Addr().(*net.TCPAddr).Port
+	reload.Stdin = strings.NewReader(fmt.Sprintf(`{"instances":[{"addr":"127.0.0.1","port":%d,"weight":1}]}`, port))
+	if out, err := reload.CombinedOutput(); err != nil {
+		t.Fatalf("reload-nginx: %v\n%s", err, out)
+	}
+	startTool(t, nginx, "-p", dir, "-c", conf, "-g", "daemon off;")
+	awaitBackends(t, addr, "a")
+	return addr
+}
+
+// By default, nginx 1.29.7 and later keep idle connections for a minute. Each of them would hang a
+// request if the server's host lost power.
+func TestExampleNginxClosesIdleConnections(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	var open atomic.Int32
+	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "a") }))
+	server.Config.ConnState = func(_ net.Conn, state http.ConnState) {
+		switch state {
+		case http.StateNew:
+			open.Add(1)
+		case http.StateClosed:
+			open.Add(-1)
+		}
+	}
+	server.Start()
+	t.Cleanup(server.Close)
+	startNginxExample(t, server)
+	testenv.Eventually(t, "nginx has closed its idle connections", func() bool { return open.Load() == 0 })
+}
