@@ -16,8 +16,8 @@ jobs:
   search:
     runs-on: ubuntu-24.04
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
         with:
           go-version: 1.26.x
       - run: |
@@ -33,7 +33,7 @@ jobs:
       - if: always()
         run: sudo chown -R "$USER" . "$(go env GOCACHE)" "$(go env GOMODCACHE)"
       - if: failure()
-        uses: actions/upload-artifact@v4
+        uses: actions/upload-artifact@v7
         with:
           name: found
           include-hidden-files: true

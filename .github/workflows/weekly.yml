@@ -14,23 +14,23 @@ jobs:
       fail-fast: false
       matrix:
         # The gate covers static and test. Hosted runners lack the cgroup v1 that containers needs.
-        phases: [compile race simulations, modules, go-redis, systems, laptop, packages]
+        phases: [compile race simulations, modules, newest, systems, laptop, packages]
     runs-on: ubuntu-24.04
     container:
       image: buildpack-deps:bookworm # the full tier installs packages from Debian 12
       options: --privileged --init # tests create namespaces, and orphaned processes must be reaped
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0 # the compatibility checks build earlier releases
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v7
         with:
           go-version: 1.26.x
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 20
-      - uses: mamba-org/setup-micromamba@v2
+          node-version: 24
+      - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
       - run: |
@@ -40,3 +40,13 @@ jobs:
           done
         env:
           PHASES: ${{ matrix.phases }}
+
+  vulnerabilities:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-go@v7
+        with:
+          go-version: stable
+      - run: go run golang.org/x/vuln/cmd/govulncheck@latest ./...
