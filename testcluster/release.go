@@ -27,6 +27,7 @@ var Releases = []Release{
 	{"v0.9.0", "aa543d27f0cef1d7eb24b0e5d18ee268025bf9d1"},
 	{"v0.10.0", "b077b3134727bab186abc9f1bb2f6498a00dbfbb"},
 	{"v0.11.0", "f8c9cceb14f63b239f9b7c46cb88a4bb672b8565"},
+	{"v0.12.0", "40cda5a41857b5838cbee1e12ea81dd7f364a92c"},
 }
 
 // LastRelease returns the newest release. Tests upgrade from it and roll back to it.

@@ -48,6 +48,7 @@ var clientTests = []struct {
 			"TestAnnouncementLivesAsLongAsItsProcess",
 			"TestOptionalAnnouncementStartsWithoutAnAgent",
 			"TestOptionalAnnouncementRegistersIfTheAgentIsRunning",
+			"TestCloseDuringAReconnectRemovesTheInstance",
 		),
 	},
 	{
@@ -112,13 +113,6 @@ var clientTests = []struct {
 	},
 }
 
-// releasedRaces lists the tests that a release's own packages sometimes fail, whatever the agent does.
-// They run only with the packages of this tree.
-var releasedRaces = map[string][]string{
-	// Python's close does not wait for a reconnect; see TestCloseDuringAReconnectRemovesTheInstance.
-	"v0.11.0": {"TestOptionalAnnouncementStartsWithoutAnAgent/python", "TestOptionalAnnouncementStartsWithoutAnAgent/asyncio"},
-}
-
 func inBothLanguages(tests ...string) (subtests []string) {
 	for _, test := range tests {
 		subtests = append(subtests, test+"/python", test+"/node")
@@ -173,9 +167,6 @@ func runClientTests(t *testing.T, packageRoot string, differences []difference) 
 		if slow.FullEnabled() {
 			names = append(names, tests.full...)
 		}
-	}
-	if packageRoot == source {
-		names = slices.DeleteFunc(names, func(name string) bool { return slices.Contains(releasedRaces[testcluster.LastRelease().Name], name) })
 	}
 	oldSuite{source, files, differences, build}.run(t, names)
 }
