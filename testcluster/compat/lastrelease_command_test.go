@@ -20,7 +20,7 @@ import (
 const commandDir = "cmd/peer/commandtest"
 
 // blackBoxFiles matches the files in commandDir with the tests of lock, elect and watch.
-var blackBoxFiles = regexp.MustCompile(`^(lock|elect|watch|terminal|session|event_wait|http_lock)(_.+)?_test\.go$`)
+var blackBoxFiles = regexp.MustCompile(`^(lock|job|elect|watch|terminal|session|event_wait|http_lock)(_.+)?_test\.go$`)
 
 // inProcessTests are the tests in blackBoxFiles that never start the binary.
 var inProcessTests = []string{

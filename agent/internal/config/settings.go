@@ -154,7 +154,7 @@ var Settings = []Setting{
 		Help: "how long (`TIME`) to wait before granting locks after Redis starts; use the same value on all hosts", Default: "0s",
 	},
 	{
-		Path: "redis.history", Help: "record each run of peer lock, peer elect and peer watch in the history (`BOOL`: true or false)",
+		Path: "redis.history", Help: "record each run of peer lock, job, elect and watch in the history (`BOOL`: true or false)",
 		Default: "true", Check: oneOf("true", "false"),
 	},
 	{

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-func TestCronRecipeStopsAHungJob(t *testing.T) {
+func TestOldCronRecipeStopsAHungJob(t *testing.T) {
 	t.Parallel()
 	const ignoreTERM = `trap "" TERM; echo $$ >$0.pid; exec sleep 600`
 	for name, script := range map[string]string{
@@ -22,11 +22,10 @@ func TestCronRecipeStopsAHungJob(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newFleet(t)
-			r := manualRecipe(t, "cron", "nightly")
+			r := oldCronRecipe()
 			r.args[slices.Index(r.args, "--at-least")+1] = "1s"
 			r.args = slices.Insert(r.args, 1, "--grace=1s")
-			timeout := strings.Fields(findLines(t, "../manual/cron.md", `.* nightly -- (timeout -k .*) dump`)[0])
-			timeout[2] = "1s"
+			timeout := strings.Fields("timeout -k 1s 6h")
 			start := func(host string) *process {
 				p := f.prepare(r, host)
 				p.Args = slices.Insert(p.Args, len(p.Args)-1, timeout...)

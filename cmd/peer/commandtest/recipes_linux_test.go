@@ -39,7 +39,7 @@ func (r recipe) name() string { return r.args[len(r.args)-1] }
 // findRecipe returns the first peer command line in text that contains word.
 func findRecipe(t *testing.T, text, word string) recipe {
 	t.Helper()
-	for _, m := range regexp.MustCompile(`(?m)\bpeer ((?:lock|elect|watch) .*) -- `).FindAllStringSubmatch(text, -1) {
+	for _, m := range regexp.MustCompile(`(?m)\bpeer ((?:lock|job|elect|watch) .*) -- `).FindAllStringSubmatch(text, -1) {
 		if strings.Contains(m[1], word) {
 			return recipe{args: strings.Fields(m[1])}
 		}
@@ -55,6 +55,11 @@ func helpRecipe(t *testing.T, command, word string) recipe {
 func manualRecipe(t *testing.T, topic, word string) recipe {
 	page, _ := manual.Page(topic)
 	return findRecipe(t, page, word)
+}
+
+// oldCronRecipe returns the line that users copied up to v0.12.0, and still have in their crontabs.
+func oldCronRecipe() recipe {
+	return recipe{args: strings.Fields("lock --wait 0 --connect-wait 2m --ttl 5m --exit-on-timeout 0 --at-least 10m --expect 26h nightly")}
 }
 
 // unitRecipe returns the ExecStart of the packaged peer-elect@work with these PEER_ELECT_OPTIONS.
@@ -258,7 +263,7 @@ const redisOutage = 20 * time.Second
 
 func TestRecipeForCronRunsTheJobOnce(t *testing.T) {
 	t.Parallel()
-	for source, r := range map[string]recipe{"manual": manualRecipe(t, "cron", "nightly"), "help": helpRecipe(t, "lock", "nightly")} {
+	for source, r := range map[string]recipe{"manual": manualRecipe(t, "cron", "nightly"), "help": helpRecipe(t, "job", "nightly"), "v0.12.0": oldCronRecipe()} {
 		for _, moment := range []string{"before", "during", "at the end of"} {
 			t.Run(fmt.Sprintf("%s, Redis restarts %s the job", source, moment), func(t *testing.T) {
 				f := newFleet(t)

@@ -2,7 +2,6 @@ package commandtest
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -19,7 +18,7 @@ func TestAdvisedSwitchOfUsersLetsTheCleanupFinish(t *testing.T) {
 	if os.Geteuid() != 0 {
 		testenv.Unavailable(t, "root", "only root can switch users")
 	}
-	line := findLines(t, "../manual/locking.md", `    peer lock (nightly -- .*\n.*) /usr/local/bin/backup`)[0]
+	line := findLines(t, "../manual/locking.md", `    peer lock (.*nightly -- .*\n.*) /usr/local/bin/backup`)[0]
 	const job = `trap 'trap "" TERM; sleep 3; echo cleaned up; exit' TERM; echo $(id -u) $HOME; while :; do sleep 0.1; done`
 	args := strings.Fields(strings.NewReplacer(" app ", " 65534 ", `\`, "").Replace(line))
 	p := peerLock(t, testredis.StartAny(t), append(args, "sh", "-c", job)...).start()
@@ -28,23 +27,5 @@ func TestAdvisedSwitchOfUsersLetsTheCleanupFinish(t *testing.T) {
 	p.code()
 	if got, want := p.out.String(), "65534 /home/app\ncleaned up\n"; got != want {
 		t.Errorf("the job printed %q, want %q", got, want)
-	}
-}
-
-// The README installs peer in /usr/local/bin, which a temporary directory stands in for here.
-func TestCrontabFindsPeerWhereTheReadmePutsIt(t *testing.T) {
-	slow.Full(t)
-	t.Parallel()
-	dir := t.TempDir()
-	for name, program := range map[string]string{"peer": "peer", "dump": "uname"} {
-		if err := os.Symlink(requireTool(t, program), dir+"/"+name); err != nil {
-			t.Fatal(err)
-		}
-	}
-	path := findLines(t, "../manual/cron.md", `(PATH=.*)`)[0]
-	cmd := exec.Command("sh", "-c", findLines(t, "../manual/cron.md", `    (peer lock .* dump)`)[0])
-	cmd.Env = append(peerLock(t, testredis.StartAny(t)).Env, strings.Replace(path, "/usr/local/bin", dir, 1))
-	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "Linux\n" {
-		t.Errorf("the crontab's line printed %q, %v; want the job's output", out, err)
 	}
 }

@@ -15,14 +15,15 @@ spec:
           labels: {app.kubernetes.io/name: nightly, peer-member: "true"}
         spec:
           restartPolicy: Never
+          # Longer than --stop-timeout, one minute by default, so that peer can record how the job ended.
+          terminationGracePeriodSeconds: 90
           automountServiceAccountToken: false
           enableServiceLinks: false
           containers:
             - name: job
               image: app
-              command: [peer, lock, --wait=0, --connect-wait=2m, --ttl=5m, --exit-on-timeout=0, --at-least=10m, --expect=26h, nightly, --]
-              # timeout stops a hung job, which would otherwise block all later runs.
-              args: [timeout, -k, 1m, 6h, echo, the job has run]
+              command: [peer, job, --at-least=10m, --at-most=6h, --expect=26h, nightly, --]
+              args: [echo, the job has run]
               securityContext:
                 allowPrivilegeEscalation: false
                 capabilities: {drop: [ALL]}

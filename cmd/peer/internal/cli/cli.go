@@ -31,7 +31,7 @@ func App() *cmdline.App {
 		statusCommand(), doctorCommand(), debugCommand(), topCommand(), membersCommand(), nextCommand(),
 		servicesCommand(), watchCommand(), eventsCommand(), eventCommand(), rttCommand(), healthCommand(),
 		tagsCommand(), drainCommand(), undrainCommand(), joinCommand(), leaveCommand(), forgetCommand(),
-		lockCommand(), electCommand(), handoverCommand(), shardsCommand(), locksCommand(), historyCommand(), unlockCommand(),
+		lockCommand(), jobCommand(), electCommand(), handoverCommand(), shardsCommand(), locksCommand(), historyCommand(), unlockCommand(),
 		configCommand(), keygenCommand(), keyringCommand(), completionCommand(), manCommand(), versionCommand(), helpCommand(),
 	)}
 }

@@ -27,7 +27,7 @@ func historyCommand() *cmdline.Command {
 		Synopsis: "[-o FORMAT] [--limit N] [--forget] [--addr ADDR] [--redis URL] [NAME]",
 		Summary:  "list past runs: who ran what, when, and how it ended",
 		Description: `
-Lists the runs under ` + "`peer lock`" + `, ` + "`peer elect`" + ` and ` + "`peer watch --lock`" + ` on all hosts,
+Lists the runs of ` + "`peer lock`, `peer job`, `peer elect` and `peer watch --lock`" + ` on all hosts,
 newest first. With NAME it lists only the runs of that lock or election, including any
 shards. The outcome is one of:
 

@@ -23,6 +23,8 @@ func commandHint(word string) string {
 		return didYouMean("members")
 	case "leader", "leaders", "elections", "owner", "owners":
 		return didYouMean("shards")
+	case "joi", "jon": // as close to "job"
+		return didYouMean("join")
 	case "catalog":
 		return didYouMean("services")
 	case "info":

@@ -39,6 +39,8 @@ type Command struct {
 	Page          string // the page of the manual that has the rest; a subcommand has its parent's by default
 	Flags         []Flag
 	Args          []Arg
+	// AbsentFlags has advice, by name, for flags that users expect but the command lacks.
+	AbsentFlags map[string]string
 	// Disruptive marks a command that stops an agent, running work or a service's traffic.
 	// Such a command is never suggested for a typo.
 	Disruptive bool

@@ -306,6 +306,9 @@ func parseErrorMessage(err error, cmd *Command) string {
 			return fmt.Sprintf("flag %s is before the command; flags come after it: peer COMMAND %[1]s …", withDashes(name))
 		}
 		s := fmt.Sprintf("unknown flag %s", withDashes(name))
+		if advice := cmd.AbsentFlags[name]; advice != "" {
+			return s + "; " + advice
+		}
 		for _, sub := range cmd.Subcommands {
 			if sub.LookupFlag(name) != nil && !sub.Disruptive {
 				return fmt.Sprintf("%s; it is a flag of `%s`", s, sub.FullName())

@@ -3,6 +3,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type stage struct {
 	history       *recorder.Recorder
 	signals       chan os.Signal
 	lost, done    chan struct{}
+	exited        chan struct{} // if nil, the main process ends together with the others
 	config        guard.Config
 
 	mu      sync.Mutex
@@ -131,7 +133,7 @@ func (g stageGuard) Extend(lockclient.Deadlines)    { g.s.note("extend") }
 func (g stageGuard) Signal(s syscall.Signal)        { g.s.note("signal", int(s)) }
 func (g stageGuard) Stop(kill time.Time)            { g.s.note("stop within", time.Until(kill)) }
 func (g stageGuard) Kill()                          { g.s.note("kill") }
-func (g stageGuard) Exited() <-chan struct{}        { return g.s.done }
+func (g stageGuard) Exited() <-chan struct{}        { return cmp.Or(g.s.exited, g.s.done) }
 func (g stageGuard) Done() <-chan struct{}          { return g.s.done }
 func (g stageGuard) Result() (guard.Result, error)  { return g.s.result, nil }
 func (g stageGuard) Dismiss()                       { g.s.note("dismiss") }

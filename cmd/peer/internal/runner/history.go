@@ -95,6 +95,12 @@ func stoppedReport(cause error, ctl Control) api.RunReport {
 	return report
 }
 
+// overranReport returns the final report of a run that was stopped at --at-most. It has no outcome of
+// its own, so that agents of every release report a failed job.
+func (s *Spec) overranReport() api.RunReport {
+	return api.RunReport{Outcome: api.RunExited, ExitCode: exit.Overran, Reason: fmt.Sprint("it ran longer than --at-most ", s.MaxRun)}
+}
+
 // exitedReport returns the final report of a run whose COMMAND exited or died of a signal. forwarded
 // is the request to stop that COMMAND got from this process, or 0.
 func exitedReport(res guard.Result, forwarded syscall.Signal, ctl Control) api.RunReport {

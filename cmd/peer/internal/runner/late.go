@@ -47,7 +47,7 @@ func (a *Attempt) refuseRepeat(ctx context.Context, held locker.Hold) error {
 	reason := fmt.Errorf("%s: %w (by %s)", s.Out.Name, errLate, output.FormatDuration(late))
 	switch {
 	case err != nil && late >= s.MinHold:
-		return exit.WithCode(exit.Unavailable, fmt.Errorf("%w, and another host may have run it (%w): choose an --at-least above --connect-wait", reason, err))
+		return exit.WithCode(exit.Unavailable, fmt.Errorf("%w, and another host may have run it (%w): choose a --connect-wait below --at-least", reason, err))
 	case missed == nil:
 		return nil
 	case s.TimeoutExitCode == exit.OK && !output.IsTerminal(s.Out.Stderr):

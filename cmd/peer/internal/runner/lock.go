@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/internal/retry"
 )
 
-// Lock implements `peer lock`: it acquires the lock, runs COMMAND and releases the lock.
+// Lock implements `peer lock` and `peer job`: it acquires the lock, runs COMMAND and releases the lock.
 func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 	sigs := CatchSignals()
 	defer signal.Stop(sigs.raw)

@@ -71,12 +71,15 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error 
 	res, gerr := g.Result()
 	res = asAfterTerm(res)
 	stoppedByContext := seen.cancelled && (res.Planned || res.Stopped)
+	overran := seen.overran && res.Planned // otherwise COMMAND ended before the guard could stop it
 	var report api.RunReport
 	switch {
 	case stoppedByContext:
 		report = stoppedReport(context.Cause(ctx), ctl)
 	case seen.lost || res.Stopped:
 		report = recorder.LostReport(a.lossReason(held, seen))
+	case overran:
+		report = a.spec.overranReport()
 	default:
 		report = exitedReport(res, seen.forwarded, ctl)
 	}
@@ -114,6 +117,9 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error 
 			end = "could not be stopped, and ended by itself"
 		}
 		return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND %s", a.spec.Out.Name, why, end))
+	}
+	if overran {
+		return exit.WithCode(exit.Overran, fmt.Errorf("%s: %s was stopped: %s", a.spec.Out.Name, a.request.Name, report.Reason))
 	}
 	return a.spec.commandError(res, gerr)
 }

@@ -28,6 +28,10 @@ import (
 	"github.com/peerhq/peer/internal/schedule"
 )
 
+// DefaultStopTimeout is how long a job has to clean up. It is below the 90 seconds after which systemd
+// kills a unit that is stopping.
+const DefaultStopTimeout = time.Minute
+
 // A Spec is a COMMAND together with the lock under which it runs.
 type Spec struct {
 	locker.Request
@@ -35,6 +39,7 @@ type Spec struct {
 	Began           time.Time         // when the user asked for the lock; zero if that does not matter
 	ConnectWait     time.Duration     // how long to keep trying while Redis or the agent is unavailable
 	MinHold         time.Duration     // the minimum time for which the lock stays held after its grant
+	MaxRun          time.Duration     // if set, a planned stop begins when COMMAND has run this long
 	TimeoutExitCode int               // the exit code if the lock is not obtained in time
 	ErrWithoutRedis error             // if set, it is returned instead of using the agent
 	Expect          schedule.Schedule // when the next run is due
@@ -46,7 +51,8 @@ type Spec struct {
 	Grace   time.Duration // the time from SIGTERM to SIGKILL when the lock is lost
 
 	// StopTimeout is the time from SIGTERM to SIGKILL in a planned stop. If it is 0, Grace applies,
-	// and a SIGTERM that is merely forwarded is never followed by SIGKILL.
+	// or DefaultStopTimeout with MaxRun, and a SIGTERM that is merely forwarded is never followed by
+	// SIGKILL.
 	StopTimeout time.Duration
 
 	// StopSignal is the name of a signal, such as "QUIT", that begins a planned stop and goes only to

@@ -34,7 +34,11 @@ func (s *Spec) plannedStop(hung bool) guard.PlannedStop {
 	if hung {
 		return guard.PlannedStop{Timeout: s.Grace}
 	}
-	return guard.PlannedStop{Timeout: cmp.Or(s.StopTimeout, s.Grace), MainSignal: s.mainSignal()}
+	fallback := s.Grace
+	if s.MaxRun > 0 {
+		fallback = DefaultStopTimeout
+	}
+	return guard.PlannedStop{Timeout: cmp.Or(s.StopTimeout, fallback), MainSignal: s.mainSignal()}
 }
 
 // unignoreStopSignal keeps COMMAND from inheriting its stop signal as ignored, as it would SIGINT

@@ -20,11 +20,12 @@ type supervision struct {
 	cancelled        bool           // the context ended while the lock was still held
 	forwarded        syscall.Signal // the last SIGINT or SIGTERM that was passed on to COMMAND
 	hung             bool           // the first request to stop came from --failover-after
+	overran          bool           // the first request to stop came from --at-most
 }
 
 // supervise waits until COMMAND and its descendants have ended. It forwards signals and renewed
-// deadlines to the guard, and stops COMMAND if the lock is lost or ctx ends. guardDeadlines
-// contains the deadlines that the guard already has.
+// deadlines to the guard, and stops COMMAND if the lock is lost, --at-most passes or ctx ends.
+// guardDeadlines contains the deadlines that the guard already has.
 func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadlines lockclient.Deadlines, g guarded, ctl Control) (seen supervision) {
 	poll := time.NewTimer(a.pollInterval(guardDeadlines, false))
 	defer poll.Stop()
@@ -33,10 +34,19 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 	var killAt time.Time // set when the lock is lost
 	var renewErr error   // the first error of the current series of failed renewals
 	stopping := false    // SIGTERM has begun a planned stop
+	var limit <-chan time.Time
+	if a.spec.MaxRun > 0 {
+		limit = time.After(a.spec.MaxRun)
+	}
 	for {
 		select {
 		case <-g.Done():
 			return seen
+		case <-limit:
+			seen.overran = !stopping && !seen.lost && !hasExited(g)
+			if seen.overran {
+				g.StopAsPlanned(a.spec.plannedStop(false))
+			}
 		case <-poll.C:
 			if d := held.Deadlines(a.spec.Grace); !seen.lost && !d.Hold.Equal(guardDeadlines.Hold) {
 				guardDeadlines = d
@@ -87,6 +97,16 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 			g.Kill() // the guard itself may be suspended
 			killAt = time.Now().Add(killInterval)
 		}
+	}
+}
+
+// hasExited reports whether COMMAND's main process has ended. Others may still be cleaning up.
+func hasExited(g guarded) bool {
+	select {
+	case <-g.Exited():
+		return true
+	default:
+		return false
 	}
 }
 

@@ -1,0 +1,77 @@
+package commandtest
+
+import (
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// peerJob prepares a job that runs script in a new directory.
+func peerJob(t *testing.T, flags, script string) *process {
+	p := peerLock(t, testredis.StartAny(t))
+	p.Args = append(strings.Fields("peer job --at-least 10m "+flags+" nightly -- sh -c"), script)
+	p.Dir = t.TempDir()
+	return p
+}
+
+func TestTimeLimitStopsEveryProcessOfAJob(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	const worker = `sh -c 'echo $$ >pid; exec sleep 600'`
+	for name, tt := range map[string]struct{ flags, script, output string }{
+		"it exits with 0":         {script: `trap "exit 0" TERM; ` + worker + ` & wait`},
+		"it is suspended":         {script: `echo $$ >pid; kill -STOP $$`},
+		"it has started a daemon": {script: `setsid --fork ` + worker + `; sleep 600`},
+		"it ignores SIGTERM":      {"--stop-timeout 1s", `trap "" TERM; ` + worker, "1s after TERM; --stop-timeout"},
+		"a child's cleanup outlasts --grace and --ttl": {
+			"--ttl 10s", `(trap "sleep 11; echo cleaned up" TERM; ` + worker + ` & wait); true`, "cleaned up",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			p := peerJob(t, "--at-most 3s "+tt.flags, tt.script)
+			code := p.run()
+			if output := p.out.String() + p.errOut.String(); code != 124 || !strings.Contains(output, tt.output) {
+				t.Errorf("peer job exited with %d and printed %q, want 124 and %q", code, output, tt.output)
+			}
+			if pid := awaitNumber(t, p.Dir+"/pid"); isRunning(pid) {
+				_ = syscall.Kill(pid, syscall.SIGKILL)
+				t.Errorf("process %d outlived peer job, want it stopped", pid)
+			}
+		})
+	}
+}
+
+func TestSIGTERMToAJobStopsItsDaemons(t *testing.T) {
+	t.Parallel()
+	p := peerJob(t, "", `setsid --fork sh -c 'echo $$ >daemon; exec sleep 600'; echo $$ >job; exec sleep 600`).start()
+	daemon := awaitNumber(t, p.Dir+"/daemon")
+	awaitNumber(t, p.Dir+"/job")
+	_ = p.Process.Signal(syscall.SIGTERM)
+	p.code()
+	if isRunning(daemon) {
+		_ = syscall.Kill(daemon, syscall.SIGKILL)
+		t.Error("the daemon outlived peer job, want it stopped")
+	}
+}
+
+func TestJobReadsTheTerminalAndStopsAtCtrlC(t *testing.T) {
+	t.Parallel()
+	s := openShell(t, testredis.StartAny(t))
+	const job = `peer job --at-least 10m --at-most 6h nightly -- sh -c 'echo rea""dy >&2; read x; echo "got:$x" >&2; read x' >/dev/null` + "\n"
+	s.enter(job)
+	s.expect("ready")
+	s.enter("hello\n")
+	s.expect("got:hello")
+	s.enter("\x03")
+	s.expect("$ ")
+	s.enter("echo code=$?\n")
+	s.expect("code=130")
+	s.enter(job)
+	s.expect("nightly is held by here")
+	s.enter("echo code=$?\n")
+	s.expect("code=0")
+}

@@ -1,0 +1,70 @@
+package commandtest
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+// Three hosts run the manual's crontab with a user's command in place of dump. They share a directory,
+// which also stands in for /usr/local/bin, where the README installs peer.
+func TestCrontabRunsShellSyntaxOnOneHost(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	path := findLines(t, "../manual/cron.md", `(PATH=.*)`)[0]
+	line := findLines(t, "../manual/cron.md", `0 3 \* \* \* (.*)`)[0]
+	for command, wantCode := range map[string]int{
+		"echo data | cat >file":                        0,
+		"echo data >>file; false && echo prune >>file": 1,
+		"test -d . && echo data >>file":                0,
+		"cd . && echo data >>file":                     0,
+		"VAR=data printenv VAR >>file":                 0,
+	} {
+		dir := t.TempDir()
+		if err := os.Symlink(requireTool(t, "peer"), filepath.Join(dir, "peer")); err != nil {
+			t.Fatal(err)
+		}
+		env := append(peerLock(t, testredis.StartAny(t)).Env, strings.Replace(path, "/usr/local/bin", dir, 1))
+		for host, want := range []int{wantCode, 0, 0} {
+			cmd := exec.Command("sh", "-c", strings.Replace(line, "dump", command, 1))
+			cmd.Env = env
+			cmd.Dir = dir
+			out, _ := cmd.CombinedOutput()
+			if got := cmd.ProcessState.ExitCode(); got != want || len(out) > 0 {
+				t.Errorf("%s: host %d exited with %d and printed %q, want %d and no output", command, host, got, out, want)
+			}
+		}
+		if got, _ := os.ReadFile(filepath.Join(dir, "file")); string(got) != "data\n" {
+			t.Errorf("%s: the shared file contains %q, want the output of one run", command, got)
+		}
+	}
+}
+
+// A PATH line also applies to all later jobs in the crontab, which may rely on Debian's directories.
+func TestCrontabsKeepTheSystemsPath(t *testing.T) {
+	for _, page := range []string{"cron.md", "monitoring.md"} {
+		dirs := filepath.SplitList(findLines(t, "../manual/"+page, `PATH=(.*)`)[0])
+		for _, want := range strings.Fields("/usr/local/sbin /usr/local/bin /usr/sbin /usr/bin /sbin /bin") {
+			if !slices.Contains(dirs, want) {
+				t.Errorf("the PATH in %s lacks %s", page, want)
+			}
+		}
+	}
+}
+
+// Like OpenSSH, the stand-in joins its arguments and passes them to a shell.
+func TestAdvisedSSHFormKeepsEveryCommandUnderTheLock(t *testing.T) {
+	t.Parallel()
+	form := findLines(t, "../manual/locking.md", "\\| `ssh` \\| `(.*)` \\|")[0]
+	cmd := exec.Command("sh", "-c", `ssh() { shift; sh -c "$*"; }; `+strings.Replace(form, "JOB", `sh -c 'true && echo \$PEER_LOCK_NAME'`, 1))
+	cmd.Env = peerLock(t, testredis.StartAny(t)).Env
+	if out, err := cmd.CombinedOutput(); err != nil || string(out) != "job\n" {
+		t.Errorf("the second command printed %q, %v; want the lock's name", out, err)
+	}
+}
