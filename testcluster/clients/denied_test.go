@@ -12,22 +12,21 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// besideAgent runs the shell command setUp after starting an agent with flags in new namespaces. Drivers
-// then run there without capabilities, so that file modes can stand in for an SELinux policy.
-func (h *host) besideAgent(flags, setUp string) {
+// confine makes drivers run in new namespaces, after the shell command setUp, in which $0 is peer. They
+// have no capabilities, so that file modes can stand in for an SELinux policy.
+func (h *host) confine(setUp string) {
 	h.wrapper = []string{"unshare", "--net", "--pid", "--mount-proc", "--fork", "--kill-child"}
 	if err := exec.Command(h.wrapper[0], append(h.wrapper[1:], "ip", "link")...).Run(); err != nil {
 		testenv.Unavailable(h, "netns", "needs root and ip")
 	}
 	h.env = nil
 	h.wrapper = append(h.wrapper, "sh", "-ec", `mount -t tmpfs none /run; ip link set lo up
-		"$0" agent --name a `+flags+` 2>/dev/null &
-		until "$0" health --ready >/dev/null 2>&1; do sleep 0.1; done
 		`+setUp+`
 		setpriv --inh-caps=-all --bounding-set=-all "$@"`, testenv.Binary(h))
 }
 
-const denySocket = "chmod 0 /run/peer/peer.sock"
+// The kernel checks a socket's mode before its type. The old date keeps clients from waiting for a restart.
+const denySocket = "install -D -m 0 /dev/null /run/peer/peer.sock; touch -d 2001-01-01 /run/peer /run/peer/*"
 
 func (p *process) wantDenial(want bool) {
 	p.t.Helper()
@@ -43,17 +42,18 @@ func TestClientsNameADeniedSocket(t *testing.T) {
 	inEach(t, []string{"python", "node", "go"}, func(h *host) {
 		for setUp, denied := range map[string]bool{
 			denySocket: true,
-			denySocket + "; export PEER_HTTP_ADDR=/run/peer/peer.sock":                true,
-			"rm -r /run/peer; mkdir -m 0 /run/home; export XDG_RUNTIME_DIR=/run/home": false,
+			denySocket + "; export PEER_HTTP_ADDR=/run/peer/peer.sock": true,
+			"mkdir -m 0 /run/home; export XDG_RUNTIME_DIR=/run/home":   false,
 		} {
-			h.besideAgent("--http=none", setUp)
+			h.confine(setUp)
 			p := h.drive("lock", "demo", forMinute, "0", exclusive)
 			p.expect("error Unavailable unreachable")
 			p.wantDenial(denied)
 		}
 
 		// If the port answers, the request reaches the agent, which has no Redis.
-		h.besideAgent("", denySocket)
+		h.confine(denySocket + `; "$0" agent --name a --socket none 2>/dev/null &
+			until "$0" health --ready >/dev/null 2>&1; do sleep 0.1; done`)
 		p := h.drive("lock", "demo", forMinute, "0", exclusive)
 		p.expect(`error \w+ no-redis`)
 		p.wantDenial(false)
@@ -63,9 +63,9 @@ func TestClientsNameADeniedSocket(t *testing.T) {
 func TestCommandsNameADeniedSocket(t *testing.T) {
 	inEach(t, []string{"shell"}, func(h *host) {
 		otherPort := h.write("peer.yaml", "http: {addr: '127.0.0.1:7990'}")
-		h.besideAgent("--http=none", denySocket+"; touch -d 2001-01-01 /run/peer /run/peer/*")
-		for _, command := range []string{"members", "lock demo -- true", "members --config " + otherPort, "lock --config " + otherPort + " demo -- true"} {
-			p := h.start(nil, slices.Concat(h.wrapper, []string{testenv.Binary(h)}, strings.Fields(command))...)
+		h.confine(denySocket)
+		for command, config := range map[string]string{"members": os.DevNull, "lock a -- true": os.DevNull, "status": otherPort, "lock b -- true": otherPort} {
+			p := h.start([]string{"PEER_CONFIG=" + config}, slices.Concat(h.wrapper, []string{testenv.Binary(h)}, strings.Fields(command))...)
 			<-p.ended
 			if got := p.cmd.ProcessState.ExitCode(); got != 69 {
 				h.Errorf("peer %s exited with status %d, want 69", command, got)
