@@ -22,7 +22,7 @@ func (ms *membership) requireJoined() error {
 	if ms.joined.Load() {
 		return nil
 	}
-	if c := checkJoined(ms.cluster.View(), ms.cluster.Stats(), ms.aloneAfterElapsed()); c.Status == api.CheckFail {
+	if c := ms.checkJoined(ms.cluster.View(), ms.cluster.Stats()); c.Status == api.CheckFail {
 		return api.KindNotJoined.Problem(c.Text, "wait, or run `peer status` to see why the agent has not joined")
 	}
 	ms.joined.Store(true) // never reset, even if all other members fail
@@ -41,6 +41,26 @@ func describePhase(phase api.Phase) string {
 // time after which an agent that finds no other member serves as a cluster of one.
 func (ms *membership) aloneAfterElapsed() bool {
 	return ms.cfg.AloneAfter > 0 && time.Since(ms.started) >= ms.cfg.AloneAfter
+}
+
+// checkJoined returns the readiness check "joined", with advice if this may be the only host left.
+func (ms *membership) checkJoined(v *cluster.View, cs cluster.Stats) api.Check {
+	c := checkJoined(v, cs, ms.aloneAfterElapsed())
+	if ms.needsAloneAfter(v, cs) {
+		c.Text += "; " + doctor.AloneAdvice
+	}
+	return c
+}
+
+// needsAloneAfter reports whether this agent will wait indefinitely for members of which it has seen no
+// sign. A member that refuses its key or label is such a sign.
+func (ms *membership) needsAloneAfter(v *cluster.View, cs cluster.Stats) bool {
+	if ms.cfg.AloneAfter > 0 || checkJoined(v, cs, false).Status != api.CheckFail {
+		return false
+	}
+	responded := slices.ContainsFunc(cs.Seeds, func(s cluster.SeedStat) bool { return !s.LastOK.IsZero() || doctor.IsGossipMismatch(s.Err) })
+	refused := slices.ContainsFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == warning.GossipMismatch })
+	return !responded && !refused && v.Count(cluster.Alive) <= 1
 }
 
 // checkJoined returns the readiness check that passes once this member has received the

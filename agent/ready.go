@@ -24,7 +24,7 @@ func noneFailed(checks []api.Check) bool {
 // works.
 func (mon *monitor) checkReady(v *cluster.View, cs cluster.Stats) []api.Check {
 	return []api.Check{
-		mon.membership.checkGossip(cs), checkJoined(v, cs, mon.membership.aloneAfterElapsed()),
+		mon.membership.checkGossip(cs), mon.membership.checkJoined(v, cs),
 		mon.locks.checkRedis(mon.reloader.current.Load().Ready.RequireRedis),
 	}
 }

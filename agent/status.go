@@ -39,7 +39,7 @@ func (mon *monitor) start() {
 	mon.elections = election.StartMonitor(mon.membership.resolver, mon.membership.cluster.Changed)
 	c := doctor.Config{
 		Settings: mon.cfg.doctorSettings(nil), Version: mon.cfg.Version, Cluster: mon.membership.cluster,
-		Locks: mon.locks.client, Status: mon.statusWithoutDisk, Members: mon.membership.Members,
+		Locks: mon.locks.client, Status: mon.statusWithoutDisk, Members: mon.membership.Members, NeedsAloneAfter: mon.membership.needsAloneAfter,
 		Summary: func() api.Status { return mon.buildStatus(redisView{}) }, Dial: mon.cfg.Seams.CheckDial, Services: mon.membership.catalog.KnownServices,
 	}
 	if mon.cfg.Reload != nil {

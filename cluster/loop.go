@@ -50,6 +50,7 @@ type coreLoop struct {
 	earlyUpdates []core.Gossip // held until the seed's table shows that they are from this cluster
 	nextKeyCheck time.Duration // when the keys of the watch streams are checked next
 	requestsTCP  bool          // the local record asks other members to use TCP
+	unconnected  []core.Record // alive partners that this member cannot reach; replaced, never modified
 	watchLinks   []watch.Link  // buffer reused by readLinks
 	coreLinks    []core.Link   // buffer reused by readLinks
 }
@@ -169,6 +170,7 @@ func (lp *coreLoop) tick(now time.Duration) time.Duration {
 	lp.schedule.checkLinks(now, links)
 	lp.updateFallback(now)
 	lp.apply(lp.core.Step(now, core.Tick{Links: links}))
+	lp.checkUnconnected()
 	lp.announcer.expireCalls(now)
 	return lp.schedule.scheduleNext(now)
 }

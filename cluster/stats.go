@@ -56,6 +56,7 @@ type Stats struct {
 	TableEntries    int           // known instances, including those that failed or left
 
 	SeedsRefusingKey []netip.AddrPort // seed addresses that refused the gossip key at their last try
+	Unconnected      []string         // names of the neighbours that are alive, but that this member cannot reach
 }
 
 // stallWarningTTL is how long the warning about a stall is shown.
@@ -79,7 +80,11 @@ func (c *Cluster) Stats() Stats {
 		}
 	}
 	var coreStats core.Stats
-	c.loop.exec(func(k *core.Core) { coreStats = k.Stats() })
+	var unconnected []core.Record
+	c.loop.exec(func(k *core.Core) {
+		coreStats = k.Stats()
+		unconnected = c.loop.unconnected
+	})
 	s.Joined = c.publisher.joined.Load()
 	s.Restarted = c.restarted
 	s.CutOff = coreStats.CutOff
@@ -105,6 +110,12 @@ func (c *Cluster) Stats() Stats {
 	}
 	s.Warnings = append(s.Warnings, c.keyWarnings(keyStatus)...)
 	s.Warnings = append(s.Warnings, c.ownWarnings(s, coreStats)...)
+	for _, r := range unconnected {
+		s.Unconnected = append(s.Unconnected, r.Name)
+	}
+	if len(unconnected) > 0 {
+		s.Warnings = append(s.Warnings, unconnectedWarning(unconnected))
+	}
 	if saveErr != nil {
 		s.Warnings = append(s.Warnings, Warning{
 			Code: warning.DataDir, Text: saveFailedText + ": " + saveErr.Error(), Fix: datadir.FixHint(saveErr),

@@ -24,6 +24,7 @@ const (
 	LimitReached       = "limit_reached"       // Clients have recently reached one of the agent's limits.
 	LogDropped         = "log_dropped"         // Log lines were dropped, because their reader is too slow or has exited.
 	NameCase           = "name_case"           // Two members' names differ only in case, which DNS ignores.
+	NoConnection       = "no_connection"       // A member cannot reach a neighbour that the others keep in rotation.
 	NotHeard           = "not_heard"           // This member receives its neighbours' heartbeats, but most do not receive its own.
 	OutOfRotation      = "out_of_rotation"     // This member keeps dropping out of rotation, and must wait to return.
 	PacketsLost        = "packets_lost"        // Most heartbeats between this member and its neighbours are lost or late.

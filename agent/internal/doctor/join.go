@@ -12,6 +12,9 @@ import (
 	"github.com/peerhq/peer/internal/warning"
 )
 
+// AloneAdvice is for an agent that has not joined, and may have no member to join.
+const AloneAdvice = "if no other host is running, set alone_after (--alone-after 15s) and restart this agent"
+
 // FormatJoinError formats err, the error of an attempt to join the cluster through the member at addr, as
 // one line that does not repeat addr.
 func FormatJoinError(addr string, err error) string {

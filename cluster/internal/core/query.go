@@ -49,6 +49,22 @@ func (c *Core) Table(dst []Record) []Record {
 	return dst
 }
 
+// Unconnected returns the partners that have stayed alive for at least d although the local member
+// could not reach them, which means that other members can. It returns none while the local member has
+// a fault of its own.
+func (c *Core) Unconnected(d time.Duration) (out []Record) {
+	if c.self.State != Alive || c.confidence.cutOff {
+		return nil
+	}
+	for _, r := range c.watches.partners {
+		outvoted := r.shownState == Alive && r.watch.evidence.accuses()
+		if outvoted && c.now-max(r.watch.evidenceSince, r.shownSince) >= d {
+			out = append(out, r.Record)
+		}
+	}
+	return out
+}
+
 // Hash returns the hash of the table.
 func (c *Core) Hash() uint64 { return c.table.hash }
 

@@ -217,7 +217,7 @@ func explainDial(err error) error {
 	case neterr.Refused(err):
 		return ErrRefused
 	case neterr.Unreachable(err):
-		return fmt.Errorf("no route to it: check the address and this host's network: %w", err)
+		return fmt.Errorf("no route to it: that host is down, its firewall rejects this port, or the address or this host's network is wrong: %w", err)
 	case errors.As(err, &ne) && ne.Timeout():
 		return &text.Explained{What: "no answer", Why: "the host is down, or a firewall drops TCP to this port"}
 	}
