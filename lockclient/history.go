@@ -209,7 +209,7 @@ func (c *Client) currentHolds(ctx context.Context, names []string) (map[holdKey]
 		var cmds []backend.Command
 		for _, name := range batch {
 			keys := script.KeysOf(c.cfg.Prefix, name)
-			cmds = append(cmds, backend.Command(keys.Inspect()))
+			cmds = append(cmds, backend.Command(keys.Holders()))
 		}
 		for i, r := range c.store.DoAll(ctx, cmds) {
 			info, err := decodeInspect(batch[i], r)
