@@ -71,7 +71,10 @@
 //   - Redis restarts from an old snapshot or with no data. Config.QuietAfterStart prevents a second
 //     holder in this case.
 //
-// Fencing works even when the three conditions above are not met. The resource must reject every
+// Two writable servers allow two holders indefinitely, and issue tokens independently: the newer
+// holder's token may be lower, or even equal.
+//
+// In the other cases, fencing works even if a condition is not met. The resource must reject every
 // token that is lower than one it has already seen, and a holder must claim the resource with its
 // token before it reads. Without that claim, a former holder can still write between the new
 // holder's read and write, and that update is lost. See [FenceCheckLua] and [FenceCheckSQL].

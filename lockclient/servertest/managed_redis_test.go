@@ -137,47 +137,6 @@ func startSecureCluster(t *testing.T, certs string) (nodes []secureServer) {
 	return nodes
 }
 
-// startHAProxy starts a proxy that forwards TLS connections to whichever server is the primary.
-func startHAProxy(t *testing.T, servers ...secureServer) (addr string) {
-	path, err := exec.LookPath("haproxy")
-	if err != nil {
-		testenv.Unavailable(t, "haproxy", "no haproxy on the PATH")
-	}
-	addr = locktest.FreeAddr(t, false)
-	var conf strings.Builder
-	fmt.Fprintf(&conf, `global
-  maxconn 200
-listen redis
-  bind %s
-  timeout connect 10s
-  timeout client 1m
-  timeout server 1m
-  timeout check 10s
-  option tcp-check
-  tcp-check send "AUTH %s\r\n"
-  tcp-check expect string +OK
-  tcp-check send "INFO replication\r\nQUIT\r\n"
-  tcp-check expect string role:master
-`, addr, rootPassword)
-	for _, s := range servers {
-		_, port, _ := net.SplitHostPort(s.Addr)
-		fmt.Fprintf(&conf, "  server s%s %s check port %[1]s inter 200ms on-marked-down shutdown-sessions\n", port, s.tlsAddr)
-	}
-	dir := t.TempDir()
-	log := locktest.Must[*os.File](t)(os.Create(dir + "/log"))
-	defer log.Close()
-	cmd := exec.Command(path, "-db", "-f", putPrivate(t, dir+"/conf", conf.String()))
-	cmd.Stderr = log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
-	(&failoverSet{t: t}).await("HAProxy has found the replica", func() bool {
-		return strings.Contains(string(locktest.Must[[]byte](t)(os.ReadFile(log.Name()))), "is DOWN")
-	})
-	return addr
-}
-
 func putPrivate(t *testing.T, path, text string) string {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
@@ -235,7 +194,7 @@ func TestManagedRedisSupportsEveryFeature(t *testing.T) {
 	primary := startSecure(t, byAddress)
 	replica := startSecure(t, byAddress, append([]string{"--replicaof"}, strings.Fields(spaced(primary.tlsAddr))...)...)
 	sentinel := startSecureSentinel(t, byAddress, primary)
-	proxy := startHAProxy(t, replica, primary)
+	proxy, _ := startHAProxy(t, replica, primary)
 	nodes := startSecureCluster(t, byName)
 	primary.until("state=online", "INFO replication")
 

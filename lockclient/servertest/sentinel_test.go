@@ -113,11 +113,13 @@ func (p *failoverSet) failover() (killed, promoted time.Time) {
 	return killed, promoted
 }
 
-// rejoin restarts the killed server as a replica of the new primary.
+// rejoin restarts the killed server, which claims to be the primary until the Sentinel demotes it.
 func (p *failoverSet) rejoin() {
 	p.t.Helper()
-	host, port, _ := net.SplitHostPort(p.primary.Addr)
-	p.replica.Args = []string{"--replicaof", host, port}
+	if p.sentinel.Since("7.0") { // shortens that time from over ten seconds to about two
+		p.sentinel.Do("SENTINEL", "DEBUG", "PUBLISH-PERIOD", "400", "INFO-PERIOD", "1000")
+	}
+	p.replica.Args = nil
 	if err := p.replica.Start(); err != nil {
 		p.t.Fatal(err)
 	}

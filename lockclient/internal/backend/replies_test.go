@@ -107,3 +107,14 @@ func TestBackoffDelayStaysWithinBounds(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedINFONamesTheQuietTime(t *testing.T) {
+	const reply = "ERR This Redis command is not allowed from script script: 1a, on @user_script:1."
+	for command, want := range map[string]bool{"INFO": true, "TIME": false} {
+		err := classifyReply("", errors.New(reply), reply)
+		nameRefusedCommand(err, "return redis.call('"+command+"')")
+		if got := strings.Contains(err.Fix, "QuietAfterStart"); got != want {
+			t.Errorf("the fix for a refused %s names the quiet time = %v, want %v: %s", command, got, want, err.Fix)
+		}
+	}
+}
