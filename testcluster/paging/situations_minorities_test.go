@@ -49,6 +49,22 @@ var minorities = []situation{
 		alerts: append(slices.Clone(split), fires(12*minute, "critical PeerServiceDown cluster=east name=web")),
 	},
 	{
+		name:   "service down, and then every host cut off",
+		before: func(s *site) { s.a.register("payments") },
+		then: func(s *site) {
+			s.a.stopServer("payments")
+			s.Sleep(3 * minute)
+			cutOffB(s)
+			s.Cut([]*testcluster.Node{s.a.Node}, []*testcluster.Node{s.c.Node})
+		},
+		alerts: []alert{
+			fires(2*minute, paymentsDown),
+			fires(9*minute, "warning PeerServiceDegraded cluster=east name=payments"),
+			fires(7*minute, "critical PeerClusterSplit cluster=east"),
+			fires(10*minute, memberFailed),
+		},
+	},
+	{
 		name:   "two of three hosts lost",
 		before: func(s *site) { s.b.register("payments") },
 		then: func(s *site) {
