@@ -2,6 +2,7 @@ package commandtest
 
 import (
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -12,6 +13,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
@@ -75,4 +77,30 @@ func TestExampleNginxClosesIdleConnections(t *testing.T) {
 	t.Cleanup(server.Close)
 	startNginxExample(t, server)
 	testenv.Eventually(t, "nginx has closed its idle connections", func() bool { return open.Load() == 0 })
+}
+
+// If root starts nginx, its workers cannot use temporary files in the example's private directory.
+func TestExampleNginxCarriesLargeBodiesFromAPrivateDirectory(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	const uploadSize, copies = 1 << 20, 20
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		fmt.Fprint(w, "a"+strings.Repeat(string(body), copies))
+	}))
+	t.Cleanup(server.Close)
+	addr := startNginxExample(t, server)
+	upload := strings.Repeat("x", uploadSize)
+	for name, body := range map[string]io.Reader{"plain": strings.NewReader(upload), "chunked": io.MultiReader(strings.NewReader(upload))} {
+		resp, err := http.Post("http://"+addr, "text/plain", body)
+		if err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Second) // a slow client
+		got, err := io.Copy(io.Discard, resp.Body)
+		resp.Body.Close()
+		if want := int64(1 + copies*uploadSize); got != want {
+			t.Errorf("%s upload: got %s with %d bytes, %v; want %d bytes", name, resp.Status, got, err, want)
+		}
+	}
 }
