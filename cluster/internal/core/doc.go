@@ -14,8 +14,8 @@
 //     suspicion.
 //   - Metadata is a member's tags and services. It is versioned and sent apart from the record.
 //   - The ring orders the alive and suspect members by a hash of their ID. A member's partners are
-//     its neighbours on the ring. They exchange heartbeats with it over TCP connections (watch
-//     streams), and vote on whether it is alive.
+//     its neighbours on the ring. Each keeps a TCP connection to it, the watch stream. They exchange
+//     heartbeats with it, normally over UDP, and vote on whether it is alive.
 //   - A verdict is the decision that a member is suspect or failed.
 //   - A member is in rotation while it is alive, so that load balancing may select it.
 //   - Damping keeps a member that flaps out of rotation for a while.

@@ -7,8 +7,8 @@ import (
 // This file lists all durations of the membership protocol. TestTimingConstantsAreConsistent states how they must
 // relate, and why. "(sim)" marks a value that was chosen in the simulator.
 //
-// A member's partners are its neighbours on the ring, which exchange heartbeats with it over TCP
-// connections (watch streams) and vote on whether it is alive. A verdict is their decision that it
+// A member's partners are its neighbours on the ring, which exchange heartbeats with it, normally over
+// UDP, and vote on whether it is alive. A verdict is their decision that it
 // is suspect or failed. A partner accuses a member by voting that it is down, and hears it while
 // its heartbeats arrive. A member is in rotation while it is alive, so that load balancing may
 // select it. memberlist's SWIM failure detector runs as well, more slowly.
