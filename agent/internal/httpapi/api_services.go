@@ -15,7 +15,9 @@ type servicesAPI struct {
 	services Services
 	registry Registry
 	cache    *responseCache
-	warnings func(name string) []api.Warning
+
+	nameWarnings  func(name string) []api.Warning
+	storeWarnings func() []api.Warning
 }
 
 func (a servicesAPI) list(r *request) (any, error) {
@@ -59,7 +61,7 @@ func (a servicesAPI) get(r *request) (any, error) {
 		case len(g.Instances) == 0 && g.Since == 0:
 			// The 404 carries the catalog's index (its version), so that a client can wait for the
 			// service to appear.
-			return nil, g.Index, a.unknownServiceError(name)
+			return nil, g.Index, a.unknownServiceError(name, !r.query.Has("index"))
 		}
 		return filterGroup(g, f), g.Index, nil
 	})
@@ -71,9 +73,13 @@ func (a servicesAPI) waitForService(r *request, b blockingQuery, name string) {
 	r.waitForChange(b, func(ctx context.Context, index uint64) error { return a.services.ServicesChanged(ctx, name, index) })
 }
 
-// unknownServiceError returns a 404 problem that suggests a similar service name.
-func (a servicesAPI) unknownServiceError(name string) error {
-	doc, _ := a.services.Services()
+// unknownServiceError returns a 404 problem. Suggesting a similar name costs a copy of the whole
+// catalog, which is too much for a watch: while its service is absent, every change wakes it.
+func (a servicesAPI) unknownServiceError(name string, suggestName bool) error {
+	var doc api.Services
+	if suggestName {
+		doc, _ = a.services.Services()
+	}
 	names := make([]string, len(doc.Services))
 	for i, g := range doc.Services {
 		names[i] = g.Name
@@ -86,17 +92,32 @@ func (a servicesAPI) register(r *request) (any, error) {
 	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
-	if err := a.registry.Register(r.Context(), r.name(), req); err != nil || a.warnings == nil {
-		return emptyResponse, err
+	if err := a.registry.Register(r.Context(), r.name(), req); err != nil {
+		return nil, err
 	}
-	return api.Registered{Warnings: a.warnings(r.name())}, nil
+	doc := a.confirmation()
+	if a.nameWarnings != nil {
+		doc.Warnings = append(doc.Warnings, a.nameWarnings(r.name())...)
+	}
+	return doc, nil
+}
+
+// confirmation returns the response to a registration or a deregistration that has taken effect.
+func (a servicesAPI) confirmation() api.Registered {
+	if a.storeWarnings == nil {
+		return api.Registered{}
+	}
+	return api.Registered{Warnings: a.storeWarnings()}
 }
 
 func (a servicesAPI) deregister(r *request) (any, error) {
 	if err := r.requireNoBody(); err != nil {
 		return nil, err
 	}
-	return emptyResponse, a.registry.Deregister(r.Context(), r.name())
+	if err := a.registry.Deregister(r.Context(), r.name()); err != nil {
+		return nil, err
+	}
+	return a.confirmation(), nil
 }
 
 // reportCheck records the result that a service reports for its TTL check.

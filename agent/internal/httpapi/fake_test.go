@@ -30,6 +30,8 @@ type fakeAgent struct {
 	members api.Members
 	locks   api.Locks
 	reads   int // counts reads of the members and of single services
+
+	catalogCopies int
 	*feed.Feed
 	ready  bool
 	checks []api.Check

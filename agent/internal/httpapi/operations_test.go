@@ -83,6 +83,7 @@ var operations = map[string]operation{
 	},
 	"DELETE /v1/services/{name}": {
 		id: "deregister", summary: "Deregister a service on this host", answer: struct{}{},
+		more:  "If the change could not be stored, the response has warnings, in the same form as that of a registration.",
 		fails: []api.Kind{api.KindNoService, api.KindServiceID, api.KindServiceFixed, api.KindNotKept},
 	},
 	"POST /v1/services/{name}/hold": {

@@ -85,6 +85,7 @@ func (a *fakeAgent) ReportLoad(_ context.Context, name string, r api.LoadRequest
 func (a *fakeAgent) Services() (api.Services, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	a.catalogCopies++
 	return a.services, a.unsettled
 }
 
@@ -408,4 +409,18 @@ func serveOnLoopback(t *testing.T, a fullAgent) string {
 	}
 	t.Cleanup(func() { _ = s.Close(context.Background()) })
 	return "http://" + l.Addr().String()
+}
+
+func TestWatchOfAnAbsentServiceDoesNotCopyTheCatalog(t *testing.T) {
+	for target, want := range map[string]int{"/v1/services/wbe": 1, "/v1/services/wbe?index=1": 0} {
+		a := newFakeAgent()
+		a.services = twoServices()
+		r := startServer(t, a).get(target)
+		hints := strings.Count(r.body, "did you mean")
+		a.change(func(a *fakeAgent) {
+			if r.code != http.StatusNotFound || a.catalogCopies != want || hints != want {
+				t.Errorf("GET %s: status %d, %d copies of the catalog and %d hints; want 404 and %d of each", target, r.code, a.catalogCopies, hints, want)
+			}
+		})
+	}
 }

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // applyAndStore applies f to a clone of the host, stores the result and publishes it.
@@ -50,6 +52,7 @@ func (r *Registry) write(h *hostState) error {
 	if err == nil {
 		r.dirty = false
 		clear(r.unstoredRemovals)
+		r.hasUnstoredRemovals.Store(false)
 	}
 	return err
 }
@@ -60,6 +63,7 @@ func (r *Registry) noteUnstoredRemovals(old, next *hostState, cause error) {
 	for _, e := range old.services {
 		if e.isStored() && next.find(e.Key()) == nil {
 			r.unstoredRemovals[e.Key()] = true
+			r.hasUnstoredRemovals.Store(true)
 			r.logger.Warn("failed to store a deregistration; retrying, but the service will return if the agent restarts first",
 				"service", text.Clip(e.Key()), "err", text.OneLine(cause))
 		}
@@ -90,6 +94,18 @@ func (r *Registry) flush() (err error) {
 		r.logger.Info("the data dir is writable again; all changes are stored")
 	}
 	return err
+}
+
+// StoreWarnings returns a warning for the caller of Register or Deregister, if a change of the
+// services has been accepted but not stored. Every such change begins with a removal; see needsDisk.
+func (r *Registry) StoreWarnings() []api.Warning {
+	if !r.hasUnstoredRemovals.Load() {
+		return nil
+	}
+	return []api.Warning{{
+		Code: warning.DataDir, Text: "this change may be lost if the agent restarts now, because it cannot write to data_dir",
+		Fix: "`peer status` shows why, and the change is stored once that is fixed",
+	}}
 }
 
 // WriteIsStuck reports whether a write to the data dir has timed out and is still running.

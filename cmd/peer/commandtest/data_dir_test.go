@@ -3,6 +3,7 @@
 package commandtest
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -48,4 +49,28 @@ func TestStatusWarnsOfUnwritableDataDirAndSucceeds(t *testing.T) {
 		}
 		return strings.Contains(stdout, dir)
 	})
+}
+
+func TestServiceCommandsWarnOnlyWhileTheDiskFails(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	a := startAgent(t, "a", func(c *agent.Config) { c.DataDir = dir })
+	run := func(command string, wantNote bool) {
+		t.Helper()
+		code, _, stderr := runInProcess(t, []string{"PEER_HTTP_ADDR=" + a.HTTPAddr()}, strings.Fields(command)...)
+		if code != 0 || strings.Contains(stderr, "agent restarts") != wantNote {
+			t.Errorf("peer %s: exit status %d, stderr %q; want status 0 and a note = %v", command, code, stderr, wantNote)
+		}
+	}
+	run("services register web --port 8001", false)
+	file := filepath.Join(dir, "services.json")
+	if err := errors.Join(os.Remove(file), os.MkdirAll(file+"/obstacle", 0o700)); err != nil { // stops root too
+		t.Fatal(err)
+	}
+	run("services deregister web", true)
+	run("services register web --port 9001", true)
+	if err := os.Rename(file, file+".moved"); err != nil {
+		t.Fatal(err)
+	}
+	run("services deregister web", false)
 }

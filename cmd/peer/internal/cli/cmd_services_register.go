@@ -105,17 +105,22 @@ func runRegister(inv *invocation) error {
 	if body, err = c.Raw(inv, http.MethodPut, "/v1/services/"+api.PathSegment(inv.Args[0]), nil, body); err != nil {
 		return err
 	}
-	var doc api.Registered
-	_ = json.Unmarshal(body, &doc) // the registration has succeeded; only its warnings could be lost
-	for _, w := range doc.Warnings {
-		inv.Note("%s: %s", w.Text, w.Fix)
-	}
+	noteWarnings(inv, body)
 	noteRegistrationNotPersisted(inv, c)
 	if !r.Draining {
 		noteDrained(inv, c, inv.Args[0], cmp.Or(r.ID, inv.Args[0]))
 	}
 	_, err = fmt.Fprintln(inv.Stdout, "registered", output.Cell(describe.Instance(inv.Args[0], r.ID)))
 	return err
+}
+
+// noteWarnings prints the warnings in the response to a registration or a deregistration.
+func noteWarnings(inv *invocation, body []byte) {
+	var doc api.Registered
+	_ = json.Unmarshal(body, &doc) // the change has succeeded; only its warnings could be lost
+	for _, w := range doc.Warnings {
+		inv.Note("%s: %s", w.Text, w.Fix)
+	}
 }
 
 // noteRegistrationNotPersisted prints a note if the agent stores nothing. It learns that from the
@@ -163,9 +168,11 @@ func deregisterCommand() *cmdline.Command {
 			if err != nil {
 				return err
 			}
-			if err := c.Deregister(inv, inv.Args[0]); err != nil {
+			body, err := c.Raw(inv, http.MethodDelete, "/v1/services/"+api.PathSegment(inv.Args[0]), nil, nil)
+			if err != nil {
 				return err
 			}
+			noteWarnings(inv, body)
 			_, err = fmt.Fprintln(inv.Stdout, "deregistered", output.Cell(inv.Args[0]))
 			return err
 		}),
