@@ -43,6 +43,7 @@ func TestDockerfileIsValid(t *testing.T) {
 		{`USER (\d+):\d+`, "../../../agent/api/listener.go", `\timageUID += (.*)`},
 		{`FROM (.*) AS build`, "../examples/compose/Dockerfile", `FROM (.*) AS build`},
 		{`RUN (.* go build .*)`, "../examples/compose/Dockerfile", `RUN (.* go build .*)`},
+		{`RUN (.* go run .*)`, "../examples/compose/Dockerfile", `RUN (.* go run .*)`},
 		{`VOLUME (.*)`, file, `ENV .*PEER_DATA_DIR=(\S+).*`},
 		{`ENV PATH=(\S+).*`, file, `RUN .* go build .*-o /image(.*)/peer \./cmd/peer`},
 	} {

@@ -27,7 +27,7 @@ contents:
   - {src: cmd/peer/packaging/completion/_peer, dst: /usr/share/zsh/site-functions/_peer, packager: rpm}
   - {src: dist/build/man, dst: /usr/share/man, type: tree}
   - {src: CHANGELOG.md, dst: /usr/share/doc/peer/CHANGELOG.md}
-  - {src: LICENSE, dst: /usr/share/doc/peer/copyright}
+  - {src: dist/build/licenses.txt, dst: /usr/share/doc/peer/copyright}
 scripts:
   postinstall: cmd/peer/packaging/scripts/installed.sh
   preremove: cmd/peer/packaging/scripts/remove.sh
