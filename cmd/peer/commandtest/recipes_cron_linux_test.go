@@ -50,7 +50,7 @@ func TestCrontabRunsShellSyntaxOnOneHost(t *testing.T) {
 func TestCrontabsKeepTheSystemsPath(t *testing.T) {
 	for _, page := range []string{"cron.md", "monitoring.md"} {
 		dirs := filepath.SplitList(findLines(t, "../manual/"+page, `PATH=(.*)`)[0])
-		for _, want := range strings.Fields("/usr/local/sbin /usr/local/bin /usr/sbin /usr/bin /sbin /bin") {
+		for want := range strings.FieldsSeq("/usr/local/sbin /usr/local/bin /usr/sbin /usr/bin /sbin /bin") {
 			if !slices.Contains(dirs, want) {
 				t.Errorf("the PATH in %s lacks %s", page, want)
 			}
