@@ -3,7 +3,7 @@ FROM golang:1.26 AS build
 WORKDIR /src
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=true -ldflags=-s -o /image/usr/bin/peer ./cmd/peer
-RUN CGO_ENABLED=0 go run -trimpath ./cmd/peer/packaging/licenses /image/usr/bin/peer /image/usr/share/doc/peer/copyright
+RUN CGO_ENABLED=0 go run -trimpath ./cmd/peer/internal/licenses /image/usr/bin/peer /image/usr/share/doc/peer/copyright
 RUN install -D -m 644 -t /image/etc/ssl/certs /etc/ssl/certs/ca-certificates.crt
 # The agent's socket, and the data that it keeps.
 RUN install -d -o 65532 -g 65532 /image/run/peer /image/var/lib/peer

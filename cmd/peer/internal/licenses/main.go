@@ -1,7 +1,7 @@
 // Command licenses writes the licenses and notices that must accompany a peer binary: peer's own, and
 // those of every module that the binary links. Run it in the repository's root after building:
 //
-//	go run ./cmd/peer/packaging/licenses BINARY OUTPUT
+//	go run ./cmd/peer/internal/licenses BINARY OUTPUT
 //
 // The output depends only on the modules' versions, so builds stay reproducible.
 package main
