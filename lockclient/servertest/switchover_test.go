@@ -105,6 +105,10 @@ func inCluster(t *testing.T) *switchover {
 	return &switchover{"redis+cluster://" + old.Addr + "," + next.Addr, old, next, func() {
 		next.Do("CLUSTER", "FAILOVER")
 		next.Await("role:master", "INFO", "replication")
+		// On a busy machine, Redis 7.0's demoted node can report the Cluster as down for a moment, even
+		// without any client. The switchover has finished only when that node agrees.
+		old.Await("master_link_status:up", "INFO", "replication")
+		old.Await("cluster_state:ok", "CLUSTER", "INFO")
 	}}
 }
 
