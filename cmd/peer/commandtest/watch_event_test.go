@@ -61,6 +61,7 @@ func TestWatchRunsCommandForEachEventAndRetriesFailures(t *testing.T) {
 		_, out, _ := runInProcess(t, nil, "events", "--no-follow", "--addr", socket)
 		return strings.Contains(out, "sent deploy")
 	})
+	awaitSubscribers(t, a, 0) // or the stream of `peer events` could pass for the watcher's
 	p := peerWatch(t, a, nil, "--event", "deploy", "--", "sh", "-c",
 		`cd "$0"; echo "$PEER_EVENT_NAME $PEER_EVENT_FROM $(cat)" >>runs; test -e once || { touch once; exit 1; }`, dir).start()
 	awaitSubscriber(t, a)
