@@ -50,6 +50,67 @@ func TestFailureGossipNeedsConfirmationIfPartitionIsPossible(t *testing.T) {
 	}
 }
 
+// A sender on the other side of a rejecting firewall mistakes its refusals for a crash.
+func TestCrashGossipFromRejoiningSenderNeedsConfirmation(t *testing.T) {
+	for _, tt := range []struct {
+		sender string
+		since  time.Duration
+		own    Evidence
+		want   State
+	}{
+		{"1 alive", 0, Hears, Failed},
+		{"1 suspect overdue", 0, Hears, Alive},
+		{"1 suspect overdue", 0, NoEvidence, Failed},
+		{"2 alive", 9 * time.Second, Hears, Alive},
+		{"2 alive", 10 * time.Second, Hears, Failed},
+	} {
+		r := newFixture(t, 7)
+		sender, news := recOf(1), parseRec(t, tt.sender)
+		sender.Incarnation, sender.State, sender.Cause = news.Incarnation, news.State, news.Cause
+		r.step(Gossip{From: sender.ID, Records: []Record{sender}})
+		r.wait(tt.since)
+		r.setOwnEvidence(tt.own)
+		r.receiveNews(sender.ID, "1 failed crashed")
+		if r.subject.State != tt.want {
+			t.Errorf("sender %q for %v, own evidence %v: state = %v, want %v", tt.sender, tt.since, tt.own, r.subject.State, tt.want)
+		}
+	}
+}
+
+// Every accused member is told, so that it can refute the verdict.
+func TestOnlyThreeVerdictsOfATableArePutToAVote(t *testing.T) {
+	overdue := func(i int) Record {
+		rec := recOf(i)
+		rec.State, rec.Cause = Suspect, Overdue
+		return rec
+	}
+	for _, sender := range []Record{recOf(1), overdue(1)} {
+		r := newFixture(t, 7)
+		r.step(Gossip{From: sender.ID, Records: []Record{sender}})
+		r.sends = nil
+		verdicts := []Record{overdue(2), overdue(3), overdue(4), overdue(5), overdue(6)}
+		r.step(Table{From: sender.ID, Records: verdicts})
+		for i, verdict := range verdicts {
+			if newsTo(r.sends, verdict.ID, verdict.ID) == nil {
+				t.Errorf("%v sender: verdict %d was not sent to the accused member", sender.State, i)
+			}
+			voted := slices.ContainsFunc(r.sends, func(s Send) bool {
+				v, ok := s.Msg.(Vote)
+				return ok && v.WantsReply && v.About == verdict.ID
+			})
+			if want := i < 3; voted != want {
+				t.Errorf("%v sender: verdict %d put to a vote = %v, want %v", sender.State, i, voted, want)
+			}
+		}
+		// The subject is the last of the accused, and nobody speaks for it.
+		r.setOwnEvidence(NoEvidence)
+		r.wait(verdictConfirmWait)
+		if applied, want := r.subject.State == Suspect, sender.State == Alive; applied != want {
+			t.Errorf("%v sender: last verdict applied = %v, want %v", sender.State, applied, want)
+		}
+	}
+}
+
 // A peer that doubts its view does not vouch for the suspicions that it announces.
 func TestPeerThatDistrustsItsViewGossipsSuspicionsWithoutSender(t *testing.T) {
 	for _, tt := range []struct {
