@@ -175,8 +175,10 @@ func runClientTests(t *testing.T, packageRoot string, differences []difference) 
 // packages are those of packageRoot.
 func stageClientTests(t *testing.T, source, packageRoot string, edits []edit) string {
 	root := t.TempDir()
-	copyFiles(t, filepath.Join(source, clientsDir), filepath.Join(root, clientsDir))
-	for _, name := range []string{"go.mod", "README.md", "cmd/peer/manual/python.md", "cmd/peer/manual/node.md"} {
+	for _, dir := range []string{clientsDir, "cmd/peer/manual"} {
+		copyFiles(t, filepath.Join(source, dir), filepath.Join(root, dir))
+	}
+	for _, name := range []string{"go.mod", "README.md"} {
 		writeFile(t, filepath.Join(root, name), readFile(t, filepath.Join(source, name)))
 	}
 	for name, text := range editedFiles(t, source, edits) {
