@@ -28,6 +28,7 @@ var Releases = []Release{
 	{"v0.10.0", "b077b3134727bab186abc9f1bb2f6498a00dbfbb"},
 	{"v0.11.0", "f8c9cceb14f63b239f9b7c46cb88a4bb672b8565"},
 	{"v0.12.0", "40cda5a41857b5838cbee1e12ea81dd7f364a92c"},
+	{"v0.13.0", "5f3e3871493d54ad5887db879816adc30317d9ae"},
 }
 
 // LastRelease returns the newest release. Tests upgrade from it and roll back to it.

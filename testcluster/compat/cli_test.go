@@ -147,7 +147,11 @@ lock --expect 7d x -- env
 lock --expect @reboot x -- env
 lock x --ttl 1m -- env
 elect x --ttl 1m -- env
-watch web --once -- env`
+watch web --once -- env
+lock --at-most 1m --stop-timeout 1m x -- env
+lock --at-most 1ms x -- sleep 60
+job --at-least 1h --at-most 1m --expect 26h nightly -- env
+job --at-least 1h nightly -- false`
 
 // shardScript runs after script, while the agent's host owns both shards of mail.
 const shardScript = `shards -o json

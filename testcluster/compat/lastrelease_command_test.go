@@ -45,6 +45,7 @@ var ciTests = []string{
 	"TestLockFallsBackToTheAgentWithoutTheRedisPassword",
 	"TestHolderNoticesForcedReleaseAfterAnAgentRestart",
 	"TestDirectAndAgentLocksShareOneSlotLimitAndQueue",
+	"TestSIGTERMToAJobStopsItsDaemons",
 	"TestElectRunsCandidatesOneAtATime",
 	"TestElectRebalancesShardsWithOneWorkerPerShard",
 	"TestElectRejectsInvalidFlags",
@@ -62,8 +63,6 @@ var ciTests = []string{
 var patches = []edit{
 	// These wall-clock limits hold only on an idle machine. The tests still check the causes.
 	{commandDir + "/main_test.go", "slow.FullEnabled() && took > limit", "slow.FullEnabled() && false"},
-	// With Go 1.27, the release's own client closes a stream late, and the test takes it for the watcher's.
-	{commandDir + "/watch_event_test.go", "\"sent deploy\")\n\t})\n", "\"sent deploy\")\n\t})\n\tawaitSubscribers(t, a, 0)\n"},
 }
 
 // TestLastReleaseCommandTestsStillPass runs the last release's scripts, and its tests of lock, elect and
