@@ -24,6 +24,7 @@
 // If the command ends without such a stop, the guard stops what it has left, except its daemons. A
 // daemon is a session that has lost its parent before a signal interrupted the job. The guard names
 // on standard error what it stops in other sessions, and the daemons of a command that has failed.
+// A planned stop ends the daemons that exist when it begins, and spares those that detach later.
 //
 // With Config.Hold or Config.Conn, the guard also releases the lock when the holder is dead and
 // nothing of the command is left, so that the next holder does not have to wait for the lease. It
@@ -61,7 +62,7 @@ type Config struct {
 	Output *os.File      // the command's standard output and error; nil means this process's own
 	Stderr *os.File      // the command's standard error, if that is not Output
 	Grace  time.Duration // the time between TERM and KILL
-	All    bool          // stop its daemons (other sessions) even if the command ends by itself
+	All    bool          // never spare its daemons (other sessions)
 
 	// NoTerminal denies the command the controlling terminal, for a process that runs several
 	// commands.

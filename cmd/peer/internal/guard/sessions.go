@@ -19,7 +19,7 @@ const (
 	unseen      sessionState = iota
 	attached                 // a chain of parents connects it to the command's session
 	detached                 // a daemon: that chain has ended without a signal
-	interrupted              // a signal came while it was attached, so it ends with the command
+	interrupted              // it ends with the command, because a signal came while it was attached, or a planned stop began
 )
 
 // sessions tells the command's daemons from the parts of its job that run in other sessions, as
@@ -60,6 +60,18 @@ func (s *sessions) observe(tree []process) {
 // commandSignalled records that the command is about to get a signal that asks it to stop.
 func (s *sessions) commandSignalled(tree []process) {
 	s.interrupt(tree, func(p process) bool { return s.isCommands(p.session) })
+}
+
+// stopBegan records the start of a planned stop, which ends every session that exists, daemons too. A
+// daemon that detaches later is usually a service that the job's cleanup has restarted, and is spared.
+func (s *sessions) stopBegan(tree []process) {
+	s.interrupt(tree, func(process) bool { return true })
+}
+
+// cleanupTimedOut records that a planned stop is about to end with KILL, which includes the sessions
+// that the cleanup has started and that have not detached.
+func (s *sessions) cleanupTimedOut(tree []process) {
+	s.interrupt(tree, func(p process) bool { return s.endsWithCommand(p.session) })
 }
 
 // commandKilled records that a signal has killed the command. Its children are orphans by now, so

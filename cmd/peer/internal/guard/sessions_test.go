@@ -26,12 +26,17 @@ func TestChildSessionsEndWithTheCommandButDaemonsSurvive(t *testing.T) {
 		"a session below a job's orphan": {[]string{"signalled 7<6/7 6<1/5 2<1/0 5<2/5"}, []int{7, 6, 2, 5}},
 		"su was interrupted":             {[]string{"observe 2<1/0 5<1/5z 6<1/5", "orphan 6<1/5"}, []int{6}},
 		"a daemon's leader is killed":    {[]string{"observe 5<1/5 6<5/5", "observe 5<1/5z 6<1/5", "orphan 6<1/5"}, nil},
+		"a cleanup restarts a service":   {[]string{"stop 2<1/0 4<1/4", "timeout 2<1/0 4<1/4 7<1/7 8<7/8"}, []int{2, 4}},
+		"a cleanup runs under su":        {[]string{"stop 2<1/0", "observe 2<1/0 7<2/7", "timeout 2<1/0 7<2/7 8<1/7"}, []int{2, 7, 8}},
+		"an old daemon starts a session": {[]string{"stop 2<1/0 4<1/4", "timeout 4<1/4 7<4/7"}, []int{4, 7}},
 		"the command has its own":        {[]string{"observe 2<1/2 5<2/5", "killed 3<1/2 5<1/5"}, []int{3, 5}},
 	} {
 		s := sessions{guard: 1, command: 2, states: map[int]sessionState{}}
 		events := map[string]func([]process){
 			"observe":   s.observe,
 			"signalled": s.commandSignalled,
+			"stop":      s.stopBegan,
+			"timeout":   s.cleanupTimedOut,
 			"killed":    s.commandKilled,
 			"orphan":    func(tree []process) { s.orphanKilled(tree, 5) },
 		}

@@ -408,7 +408,11 @@ func (s *supervisor) stopGracefully(kill int64, mainSignal syscall.Signal, signa
 	}
 	s.stopping = true
 	s.graceful = true
-	s.stopDaemons = true
+	if s.sparesDaemons() {
+		s.searchUntilDeadline(func() { s.sessions.stopBegan(descendants(0)) })
+	} else {
+		s.stopDaemons = true
+	}
 	s.killAt = kill
 	s.sendReport(report{Kind: reportGracefulStop})
 	s.terminate(signalled)
@@ -421,6 +425,7 @@ func (s *supervisor) escalateStop() {
 		return
 	}
 	s.graceful = false
+	s.stopDaemons = true
 	s.sendReport(report{Kind: reportStopping})
 	s.widenStop()
 	if _, held := s.delayed[syscall.SIGTERM]; held {
@@ -450,6 +455,9 @@ func (s *supervisor) checkDeadlines() {
 		s.escalateStop()
 	}
 	if (s.stopping || s.cleaningUp) && now >= min(s.killAt, s.deadline) {
+		if s.stopping && s.sparesDaemons() { // after KILL, a cleanup under su -c would look like a daemon
+			s.searchUntilDeadline(func() { s.sessions.cleanupTimedOut(descendants(0)) })
+		}
 		err := s.signalGroups(syscall.SIGKILL)
 		hit, denied := s.signalEach(s.leftovers(), syscall.SIGKILL)
 		if hit || err == nil {
@@ -475,7 +483,8 @@ func (s *supervisor) sleepDuration() time.Duration {
 		return 50 * pollInterval
 	}
 	waitsForAllChildren := s.stopDaemons && subreaper
-	pollsLeftovers := s.commandExited && !waitsForAllChildren
+	pollsWithOrphans := s.stopping && s.sparesDaemons() // a planned stop can last for hours, and orphanInterval is enough
+	pollsLeftovers := s.commandExited && !waitsForAllChildren && !pollsWithOrphans
 	if pollsLeftovers || len(s.delayed) > 0 {
 		return pollInterval
 	}

@@ -157,3 +157,49 @@ func TestMainSignalIsNotSentAfterTheCommandWasReaped(t *testing.T) {
 		t.Errorf("Result = %+v, want a planned stop without a signal to the main process", r)
 	}
 }
+
+// restartingJob has started a daemon. On TERM it starts a service and a helper that has its own
+// session but stays attached, and exits once $D/exit exists.
+const restartingJob = `exec 2>/dev/null
+	idle='echo $$ >$D/$0; exec sleep 60'
+	trap 'setsid --fork sh -c "$idle" service; setsid sh -c "$idle" helper &
+		until test -e $D/exit; do sleep 0.01; done; kill $!; wait; exit' TERM
+	setsid --fork sh -c "$idle" daemon
+	while :; do sleep 0.01; done`
+
+func TestPlannedStopSparesOnlyDaemonsThatDetachLater(t *testing.T) {
+	t.Parallel()
+	exit := func(_ *guard.Guard, dir string) { _ = os.WriteFile(dir+"/exit", nil, 0o600) }
+	for name, c := range map[string]struct {
+		all         bool
+		timeout     time.Duration
+		then        func(g *guard.Guard, dir string)
+		wantService bool
+	}{
+		"the cleanup finishes": {false, time.Hour, exit, true},
+		"the cleanup hangs":    {false, 5 * time.Second, func(*guard.Guard, string) {}, true},
+		"the lock is lost":     {false, time.Hour, func(g *guard.Guard, _ string) { g.Stop(time.Now()) }, false},
+		"an election":          {true, 5 * time.Second, exit, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if c.timeout != time.Hour {
+				slow.Test(t)
+			}
+			t.Parallel()
+			g, dir := startWithoutTimeouts(t, restartingJob, c.all)
+			daemon := pidIn(t, dir+"/daemon")
+			g.StopAsPlanned(guard.PlannedStop{Timeout: c.timeout})
+			service := pidIn(t, dir+"/service")
+			helper := pidIn(t, dir+"/helper")
+			c.then(g, dir)
+			result(t, g)
+			if alive(daemon) || alive(helper) || alive(service) != c.wantService {
+				t.Errorf("alive: old daemon %v, attached helper %v, restarted service %v; want false, false, %v",
+					alive(daemon), alive(helper), alive(service), c.wantService)
+			}
+			if alive(service) {
+				_ = syscall.Kill(service, syscall.SIGKILL)
+			}
+		})
+	}
+}
