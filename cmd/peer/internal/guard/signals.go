@@ -95,8 +95,11 @@ func (s *supervisor) detectsUnitSignals() bool { return s.holderIsUnitMain || s.
 
 // recordOwnSignal records a signal to the guard as a signal to the whole systemd unit. Outside
 // a unit it says nothing about the command: `kill $(pidof peer)` reaches only the holder and
-// the guard.
+// the guard. It also records the signal of an outer guard.
 func (s *supervisor) recordOwnSignal(sig os.Signal) {
+	if sig == outerStopSignal {
+		s.outerStop = true
+	}
 	if s.holderIsUnitMain {
 		s.unitSignalAt[sig.(syscall.Signal)] = clock()
 	}
@@ -138,6 +141,8 @@ func (s *supervisor) sendDelayed() {
 				s.groupsBeforeTerm = nil
 			}
 		case clock() < at+int64(wait):
+		case sig == syscall.SIGTERM && !s.stopping && s.outerStopBegan():
+			s.joinOuterStop()
 		case sig == syscall.SIGTERM && (s.stopping || s.cleaningUp):
 			s.terminate(false)
 		case sig == syscall.SIGTERM:

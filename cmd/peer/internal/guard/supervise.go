@@ -89,6 +89,7 @@ type supervisor struct {
 	killAt      int64 // when KILL follows, while stopping or cleaning up
 	cleaningUp  bool  // the command has ended, but others in its session have not
 	stopDaemons bool  // stop daemons too
+	outerStop   bool  // outerStopSignal has arrived
 
 	mainSignal    syscall.Signal // what the main process alone gets instead of TERM, or 0 once all must get TERM
 	mainSignalled bool           // it has got mainSignal, and the other processes have got nothing

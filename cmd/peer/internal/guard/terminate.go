@@ -36,6 +36,9 @@ func (s *supervisor) terminate(mayWait bool) {
 	}
 	var others []process
 	s.searchUntilDeadline(func() { others = s.leftoversForTerm() })
+	if s.graceful {
+		others = delegateStop(others)
+	}
 	groupHasTerm := s.lastTermAt != 0 && now-s.lastTermAt <= int64(s.cmd.Grace)
 	if groupHasTerm {
 		s.signalEach(slices.DeleteFunc(others, s.isCleanup), syscall.SIGTERM)
