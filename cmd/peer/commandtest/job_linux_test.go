@@ -1,11 +1,15 @@
 package commandtest
 
 import (
+	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -74,4 +78,63 @@ func TestJobReadsTheTerminalAndStopsAtCtrlC(t *testing.T) {
 	s.expect("nightly is held by here")
 	s.enter("echo code=$?\n")
 	s.expect("code=0")
+}
+
+// countingWorker logs each TERM that it gets, and exits once the file exit exists.
+const countingWorker = `trap 'echo $0 >>terms' TERM; echo $$ >$0; until test -e exit; do sleep 0.01; done`
+
+// A job takes a second lock. Each of its processes gets one TERM, in whichever group it runs.
+func TestInnerLockPassesOnOneSIGTERM(t *testing.T) {
+	t.Parallel()
+	const script = `exec 2>/dev/null; setsid sh -c "$WORKER" child & setsid --fork sh -c "$WORKER" daemon; exec sh -c "$WORKER" main`
+	for name, commands := range map[string]string{
+		"lock in job":               "job --at-least 10m outer -- peer lock inner",
+		"job in job":                "job --at-least 10m outer -- peer job --at-least 10m inner",
+		"lock in elect":             "elect --stop-timeout 1m outer -- peer lock inner",
+		"two locks in a timed lock": "lock --stop-timeout 1m outer -- peer lock middle -- peer lock inner",
+	} {
+		t.Run(name, func(t *testing.T) {
+			if name != "lock in job" {
+				slow.Test(t)
+			}
+			t.Parallel()
+			p := peerLock(t, testredis.StartAny(t))
+			p.Args = append(strings.Fields("peer "+commands+" -- sh -c"), script)
+			p.Dir = t.TempDir()
+			p.Env = append(p.Env, "WORKER="+countingWorker)
+			p.start()
+			want := []string{"child", "daemon", "main"}
+			for _, worker := range want {
+				awaitNumber(t, p.Dir+"/"+worker)
+			}
+			terms := func() []string {
+				log, _ := os.ReadFile(p.Dir + "/terms")
+				return slices.Sorted(strings.FieldsSeq(string(log)))
+			}
+			_ = p.Process.Signal(syscall.SIGTERM)
+			testenv.Eventually(t, "every process has got TERM", func() bool { return slices.Equal(slices.Compact(terms()), want) })
+			time.Sleep(500 * time.Millisecond) // a guard holds back a second TERM for up to 200 ms
+			if err := os.WriteFile(p.Dir+"/exit", nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if code := p.code(); code != 0 || !slices.Equal(terms(), want) {
+				t.Errorf("exit status %d after TERM to %v, want 0 and %v", code, terms(), want)
+			}
+		})
+	}
+}
+
+func TestStopSignalReachesOnlyTheMainProcessOfAJob(t *testing.T) {
+	t.Parallel()
+	const script = `exec 2>/dev/null; sh -c "$WORKER" child & trap 'echo main >>terms; touch exit; wait; exit' USR1; echo $$ >main; wait`
+	p := peerJob(t, "--stop-signal USR1", script)
+	p.Env = append(p.Env, "WORKER="+countingWorker)
+	p.start()
+	awaitNumber(t, p.Dir+"/child")
+	awaitNumber(t, p.Dir+"/main")
+	_ = p.Process.Signal(syscall.SIGTERM)
+	p.code()
+	if log, _ := os.ReadFile(p.Dir + "/terms"); string(log) != "main\n" {
+		t.Errorf("signalled processes = %q, want only main", log)
+	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/peerhq/peer/agent/api"
@@ -24,9 +23,6 @@ const maxShards = 256
 
 // minFailoverAfter is the shortest --failover-after: it leaves time for three probes.
 const minFailoverAfter = 3 * healthcheck.MinInterval
-
-// stopSignals are the values of --stop-signal.
-var stopSignals = []string{"TERM", "INT", "QUIT", "HUP", "USR1", "USR2", "WINCH"}
 
 func electCommand() *cmdline.Command {
 	return &cmdline.Command{
@@ -102,11 +98,7 @@ environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K
 				Name: "stop-timeout", Kind: cmdline.Duration,
 				Usage: "how long COMMAND has to exit before it is killed in a planned stop, such as a drain or handover; may exceed --ttl (default: --grace, but unlimited if you send TERM to a leader's peer elect)",
 			},
-			cmdline.Flag{
-				Name: "stop-signal", NotEmpty: true, Complete: cmdline.FixedCompleter(stopSignals...),
-				Usage: "in a planned stop, send `SIGNAL` only to COMMAND's main process, so that its children can finish; " +
-					"even TERM differs from the default, which sends TERM to all processes; needs --stop-timeout (see peer help leaders)",
-			},
+			stopSignalFlag("in a planned stop", "needs --stop-timeout (see peer help leaders)"),
 			cmdline.Flag{
 				Name: "on-hup", NotEmpty: true, Complete: cmdline.FixedCompleter("stop", "forward", "restart"),
 				Usage: "the `ACTION` to take on SIGHUP: stop, forward (pass the signal to COMMAND) or restart (restart COMMAND without releasing the lock)",
@@ -129,7 +121,10 @@ func runElect(inv *invocation) error {
 	opts.PrefixOutput = inv.Bool("prefix-output")
 	opts.OnHUP = runner.HUPAction(inv.Flag("on-hup"))
 	job.StopTimeout = inv.Duration("stop-timeout")
-	job.StopSignal = strings.TrimPrefix(strings.ToUpper(inv.Flag("stop-signal")), "SIG")
+	job.StopSignal, err = stopSignalOf(inv)
+	if err != nil {
+		return err
+	}
 	opts.ReadyAtStart = inv.Bool("ready-at-start")
 	port := inv.Int("port")
 	lastPort := port + max(opts.Shards, 1) - 1
@@ -141,8 +136,6 @@ func runElect(inv *invocation) error {
 		return exit.Usagef("--slots does not go with --shards or --service, which have one owner each: for several instances use --shards alone")
 	case inv.IsSet("stop-timeout") && job.StopTimeout < minGrace:
 		return exit.Usagef("--stop-timeout %v: want %v or more", job.StopTimeout, minGrace)
-	case inv.IsSet("stop-signal") && !slices.Contains(stopSignals, job.StopSignal):
-		return exit.Usagef("--stop-signal %q: want one of %s", inv.Flag("stop-signal"), strings.Join(stopSignals, ", "))
 	case inv.IsSet("stop-signal") && !inv.IsSet("stop-timeout"):
 		return exit.Usagef("--stop-signal needs --stop-timeout, in case COMMAND ignores the signal: set it to more than COMMAND's longest job")
 	case !slices.Contains([]runner.HUPAction{"", runner.HUPStop, runner.HUPForward, runner.HUPRestart}, opts.OnHUP):

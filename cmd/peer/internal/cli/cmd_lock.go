@@ -63,7 +63,9 @@ type lockDefaults struct{ connectWait, ttl, stopTimeout time.Duration }
 // lockFlags returns the flags that `peer lock` and `peer job` share.
 func lockFlags(defaults lockDefaults) []cmdline.Flag {
 	stopTimeoutUsage := "the time from TERM to KILL at --at-most, or when peer gets TERM"
+	stopSignalWhen := "at --at-most, or when peer gets TERM"
 	if defaults.stopTimeout == 0 {
+		stopSignalWhen += " and has a --stop-timeout"
 		stopTimeoutUsage += " (default: 1m at --at-most, and TERM is only forwarded)"
 	}
 	return append(clientFlags(
@@ -73,6 +75,7 @@ func lockFlags(defaults lockDefaults) []cmdline.Flag {
 		withDefault(defaults.connectWait, connectWaitFlag()),
 		withDefault(defaults.ttl, cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "if this host dies, the lock expires within `DURATION`"}),
 		withDefault(defaults.stopTimeout, cmdline.Flag{Name: "stop-timeout", Kind: cmdline.Duration, Usage: stopTimeoutUsage}),
+		stopSignalFlag(stopSignalWhen, "COMMAND must not be a shell that waits for the real program"),
 		cmdline.Flag{
 			Name: "grace", Kind: cmdline.Duration,
 			Usage: "the time from TERM to KILL if the lock is lost, and for leftover processes (default 5s, or a third of --ttl if that is less)",
@@ -113,6 +116,14 @@ func parseLockFlags(inv *invocation) (*runner.Spec, error) {
 	job.Began = began
 	job.MaxRun = inv.Duration("at-most")
 	job.StopTimeout = inv.Duration("stop-timeout")
+	job.StopSignal, err = stopSignalOf(inv)
+	if err != nil {
+		return nil, err
+	}
+	hasPlannedStop := job.MaxRun > 0 || job.StopTimeout > 0
+	if job.StopSignal != "" && !hasPlannedStop {
+		return nil, exit.Usagef("--stop-signal needs --at-most or --stop-timeout, because peer lock otherwise only forwards the signals that it gets")
+	}
 	job.Expect, err = scheduleOf(inv)
 	return job, err
 }

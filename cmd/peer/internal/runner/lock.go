@@ -16,6 +16,7 @@ import (
 func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 	sigs := CatchSignals()
 	defer signal.Stop(sigs.raw)
+	spec.unignoreStopSignal()
 	locks, err := openLocker(ctx, connector, spec)
 	if err != nil {
 		return err
