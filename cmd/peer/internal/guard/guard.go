@@ -118,6 +118,10 @@ type Result struct {
 	// Foreground is true if the command was the terminal's foreground process group when it ended.
 	// If ^C ended the command, this process has then not received that SIGINT.
 	Foreground bool
+
+	// Interrupted is true if ^C was typed at any time while the command had the terminal, whatever the
+	// command made of it.
+	Interrupted bool
 }
 
 // Guard is one running command. It has a goroutine that reads the reports of the guard
@@ -275,6 +279,7 @@ func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 			res.Code = r.Code
 			res.Signal = syscall.Signal(r.Signal)
 			res.Foreground = r.Foreground
+			res.Interrupted = r.Interrupted
 		case reportStopping:
 			res.Stopped = true
 		case reportGracefulStop:

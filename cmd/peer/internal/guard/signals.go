@@ -24,7 +24,7 @@ var caughtSignals = []syscall.Signal{
 // so ignoresSuspend does.
 func Catch(c chan<- os.Signal, sigs ...syscall.Signal) {
 	for _, sig := range sigs {
-		if !signal.Ignored(sig) && (sig != syscall.SIGTSTP || !ignoresSuspend()) {
+		if !signal.Ignored(sig) && (sig != syscall.SIGTSTP || !ignoresSuspend(0)) {
 			signal.Notify(c, sig)
 		}
 	}
@@ -36,6 +36,9 @@ var stopSignals = []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGQ
 // forwardSignal forwards a signal to the command's process group. The signal was sent to the
 // holder: the guard's parent process, which holds the lock.
 func (s *supervisor) forwardSignal(sig syscall.Signal) {
+	if sig == syscall.SIGINT { // it did not come from the command's terminal
+		s.endInterruptWitness()
+	}
 	if slices.Contains(stopSignals, sig) && s.sparesDaemons() {
 		s.observeOrphans()
 		s.sessions.commandSignalled(descendants(0))
@@ -43,7 +46,7 @@ func (s *supervisor) forwardSignal(sig syscall.Signal) {
 	if s.tty != nil {
 		switch {
 		case sig == syscall.SIGCONT && s.tty.foreground() == s.cmd.Group && s.tty.commandUsesIt:
-			s.tty.setForeground(s.currentGroup())
+			s.giveTerminal()
 		case sig == syscall.SIGWINCH && s.ownsGroup(s.tty.foreground()):
 			return // the terminal has already sent it to the command
 		}

@@ -73,6 +73,9 @@ type supervisor struct {
 
 	holderDead bool // the holder is dead
 
+	keys        interruptWitness
+	interrupted bool // ^C was typed while the command had the terminal
+
 	witnessPID       int                      // PID of an idle shell that dies if the whole unit gets TERM, or 0
 	holderIsUnitMain bool                     // the holder is the main process of a systemd unit
 	ownSignals       chan os.Signal           // receives the signals to this process itself
@@ -160,6 +163,7 @@ func (s *supervisor) run(in *os.File) error {
 			s.handleOrder(o)
 		case <-childChanged:
 			statuses, noneLeft := reapChildren()
+			statuses = s.takeInterrupt(statuses)
 			s.drainOrders(pipe, orders) // the command may have been killed after an order to stop
 			for _, c := range statuses {
 				s.handleChild(c)
@@ -238,6 +242,9 @@ func (s *supervisor) start() error {
 	}
 	s.job = j
 	s.sessions = newSessions(j.pid)
+	if attr.Foreground {
+		s.keys.start(j.pgid, s.ownSignals)
+	}
 	return nil
 }
 
@@ -312,7 +319,7 @@ func (s *supervisor) handleSuspend(sig syscall.Signal) {
 	case syscall.SIGTTIN, syscall.SIGTTOU:
 		s.tty.commandUsesIt = true
 		if s.tty.foreground() == s.cmd.Group {
-			s.tty.setForeground(s.currentGroup())
+			s.giveTerminal()
 		}
 		if s.ownsGroup(s.tty.foreground()) {
 			s.signalCommand(syscall.SIGCONT)
@@ -342,6 +349,8 @@ func (s *supervisor) reclaimTerminal() (had bool) {
 func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 	s.commandExited = true
 	r := report{Kind: reportEnded, Code: ws.ExitStatus(), Foreground: s.reclaimTerminal()}
+	s.endInterruptWitness()
+	r.Interrupted = s.interrupted
 	if ws.Signaled() {
 		r.Code = 128 + int(ws.Signal())
 		r.Signal = int(ws.Signal())

@@ -59,9 +59,13 @@ func commandAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// ignoresSuspend reports whether this process ignores SIGTSTP.
-func ignoresSuspend() bool {
-	status, _ := os.ReadFile("/proc/self/status")
+// ignoresSuspend reports whether a process ignores SIGTSTP. The ID 0 means this process.
+func ignoresSuspend(pid int) bool {
+	name := "self"
+	if pid != 0 {
+		name = strconv.Itoa(pid)
+	}
+	status, _ := os.ReadFile("/proc/" + name + "/status")
 	_, rest, _ := bytes.Cut(status, []byte("\nSigIgn:\t"))
 	mask, _, _ := bytes.Cut(rest, []byte("\n"))
 	ignored, _ := strconv.ParseUint(string(mask[max(0, len(mask)-16):]), 16, 64)

@@ -62,7 +62,8 @@ type report struct {
 	Text   string `json:"text,omitempty"`
 	Errno  int    `json:"errno,omitempty"`
 
-	Foreground bool `json:"foreground,omitempty"` // the command had the terminal when it ended
+	Foreground  bool `json:"foreground,omitempty"`  // the command had the terminal when it ended
+	Interrupted bool `json:"interrupted,omitempty"` // ^C was typed while it had the terminal
 }
 
 const (

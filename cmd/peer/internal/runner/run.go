@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/internal/recorder"
 	"github.com/peerhq/peer/internal/retry"
@@ -35,6 +36,16 @@ type Control struct {
 	Terminating func() syscall.Signal
 	// IsTransient reports whether a failure to start COMMAND is transient. It may be nil.
 	IsTransient func(error) bool
+	// Interrupt passes on a ^C that only COMMAND has received. It may be nil.
+	Interrupt func()
+}
+
+// passInterrupt passes on a ^C that COMMAND has handled. If err, the result of the run, says that ^C
+// has ended COMMAND, DieBySignal passes it on instead.
+func (c Control) passInterrupt(res guard.Result, err error) {
+	if res.Interrupted && !interruptedAtTerminal(err) && c.Interrupt != nil {
+		c.Interrupt()
+	}
 }
 
 func (c Control) got(s syscall.Signal) bool { return c.Terminating != nil && c.Terminating() == s }
@@ -48,7 +59,7 @@ func (c Control) got(s syscall.Signal) bool { return c.Terminating != nil && c.T
 // A shard of an election keeps its lock if COMMAND has ended by itself or could
 // not be started, so that the caller can start COMMAND again. Any COMMAND keeps its lock if it is
 // stopped for a restart.
-func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error {
+func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err error) {
 	notifyEnded := a.systemd.TrackCommand(ctx, held.Name(), held.Fence())
 	defer notifyEnded()
 	g, deadlines, err := a.startLocked(ctx, held, ctl)
@@ -62,6 +73,8 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error 
 	// The guard is the helper process that supervises COMMAND. It is dismissed only after the lock
 	// is released, because it must release the lock if this process dies first.
 	defer g.Dismiss()
+	var res guard.Result
+	defer func() { ctl.passInterrupt(res, err) }() // once the lock is released and the run is recorded
 	if ctl.OnRunning != nil {
 		ctl.OnRunning(g.Exited())
 	}
@@ -82,6 +95,9 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) error 
 		report = a.spec.overranReport()
 	default:
 		report = exitedReport(res, seen.forwarded, ctl)
+	}
+	if res.Interrupted && a.role == roleLeader { // the candidate exits, so nobody should miss it
+		report.StopCause = api.StopInterrupt
 	}
 	report.ForcedStop = forcedStop(res, seen.forwarded)
 	run.End(report)
@@ -193,5 +209,7 @@ func (a *Attempt) runUnlocked(title string, ctl Control) error {
 	res, err := g.Result()
 	a.progress().showCleanup(res)
 	a.progress().showKill(res, supervision{})
-	return a.spec.commandError(res, err)
+	err = a.spec.commandError(res, err)
+	ctl.passInterrupt(res, err)
+	return err
 }

@@ -111,7 +111,18 @@ func (s *Signals) ForegroundControl() Control {
 		// Writing to the terminal must not stop this process while COMMAND is in the foreground.
 		OnStarted: func() { signal.Ignore(syscall.SIGTTOU) },
 		Suspend:   suspendJob,
+		Interrupt: s.interruptGroup,
 	}
+}
+
+// interruptGroup sends SIGINT to the rest of this process group, such as a calling script, as the
+// terminal would have done without peer. This process only records it, so that it starts no further
+// COMMAND but still exits with the status of the last one.
+func (s *Signals) interruptGroup() {
+	s.record(syscall.SIGINT, time.Now())
+	signal.Ignore(syscall.SIGINT)
+	_ = syscall.Kill(0, syscall.SIGINT)
+	signal.Notify(s.raw, syscall.SIGINT)
 }
 
 // isTerminating reports whether s is a signal that asks a process to exit.
