@@ -104,3 +104,43 @@ func TestExampleNginxCarriesLargeBodiesFromAPrivateDirectory(t *testing.T) {
 		}
 	}
 }
+
+// A stream block rejects keepalive_timeout, which an upstream for HTTP needs.
+func TestReloadNginxScriptFeedsAStreamBlock(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	nginx := requireTool(t, "nginx")
+	requireTool(t, "jq")
+	dir := t.TempDir()
+	script := copyExample(t, dir, "nginx/reload-nginx")
+	addr := freeAddr()
+	config := "pid nginx.pid; error_log stderr; events {} stream { include db.conf; server { listen " + addr + "; proxy_pass db; } }"
+	build, _ := exec.Command(nginx, "-V").CombinedOutput()
+	if modules := regexp.MustCompile(`--modules-path=(\S+).*--with-stream=dynamic`).FindSubmatch(build); modules != nil {
+		config = fmt.Sprintf("load_module %s/ngx_stream_module.so; %s", modules[1], config)
+	}
+	for name, text := range map[string]string{"nginx.conf": config, "db.conf": "upstream db { server 127.0.0.1:9 down; }"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	args := []string{"-e", "stderr", "-p", dir, "-c", "nginx.conf"}
+	startTool(t, nginx, append(args, "-g", "daemon off;")...)
+	awaitNumber(t, filepath.Join(dir, "nginx.pid"))
+
+	for _, name := range []string{"a", "b"} {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Connection", "close")
+			fmt.Fprint(w, name)
+		}))
+		t.Cleanup(server.Close)
+		reload := exec.Command(script, filepath.Join(dir, "db.conf"))
+		reload.Env = append(os.Environ(), "NGINX_COMMAND="+nginx+" "+strings.Join(args, " "), "PEER_WATCH_SERVICE=db")
+		port := server.Listener.Addr().(*net.TCPAddr).Port
+		reload.Stdin = strings.NewReader(fmt.Sprintf(`{"instances":[{"addr":"127.0.0.1","port":%d,"weight":1}]}`, port))
+		if out, err := reload.CombinedOutput(); err != nil || strings.Contains(string(out), "emerg") {
+			t.Fatalf("reload-nginx for the server %s: %v\n%s", name, err, out)
+		}
+		awaitBackends(t, addr, name)
+	}
+}
