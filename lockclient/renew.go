@@ -71,7 +71,7 @@ func (rn *renewer) sendRenewals(ctx context.Context, locks []*Lock, cmds []backe
 	// connection after TTL/8 leaves time to try three connections.
 	sent := lease.Now()
 	probeAfter := locks[0].req.TTL / 8
-	for i, r := range rn.c.store.DoUrgent(ctx, cmds, probeAfter) {
+	for i, r := range rn.c.store.DoUrgent(ctx, cmds, probeAfter, backend.Confirmation{}) {
 		if r.Err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			r.Err = rn.c.timeoutError(r.Err)
 		}

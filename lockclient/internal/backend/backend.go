@@ -6,6 +6,7 @@
 //   - One table says how each error is handled (replies.go). go-redis repeats no command by
 //     itself, because a caller must know whether one may have run twice.
 //   - A connection that has become silent is noticed long before its timeout (watchdog.go).
+//   - Replicas can confirm the writes of a whole batch at once (confirm.go).
 //   - Subscriptions follow their server (subscription.go), and health is tracked (health.go).
 //
 // The go-redis client is supplied by the user (userclient.go), or is made from a URL. Only in the
@@ -45,6 +46,9 @@ type Config struct {
 	// Lookup resolves host names for Dial. If it is nil, Dial gets the names.
 	Lookup  func(ctx context.Context, host string) ([]netip.Addr, error)
 	Timeout time.Duration // how long to wait for a reply
+
+	// MajorityOf is not 0 if the caller relies on one primary and its replicas, see confirm.go.
+	MajorityOf int
 
 	// The callbacks must not block, except ProbeWrite.
 	OnMessage func(payload string)
@@ -100,11 +104,23 @@ type Backend struct {
 
 // Check returns the error that Open would return for cfg. It reads the files.
 func Check(cfg Config) error {
+	var isCluster bool
 	if cfg.Redis != nil {
-		return checkUserClient(cfg.Redis)
+		if err := checkUserClient(cfg.Redis); err != nil {
+			return err
+		}
+		isCluster = clusterOf(cfg.Redis) != nil
+	} else {
+		opt, err := clientOptions(cfg)
+		if err != nil {
+			return err
+		}
+		isCluster = opt.IsClusterMode && opt.MasterName == ""
 	}
-	_, err := clientOptions(cfg)
-	return err
+	if isCluster && cfg.MajorityOf > 0 {
+		return errors.New(clusterConflict())
+	}
+	return nil
 }
 
 // Open returns a Backend, without using the network. Start must be called next.

@@ -20,6 +20,7 @@ type lane int
 const (
 	ordinaryLane lane = iota
 	urgentLane
+	confirmedLane // see DoConfirmed
 )
 
 const (
@@ -49,7 +50,7 @@ type Server struct {
 	waits        waitQueue // callers of Replicate that need a WAIT command
 
 	mu          sync.Mutex
-	queues      [2][]*call   // calls that are not sent yet, by lane
+	queues      [3][]*call   // calls that are not sent yet, by lane
 	inFlight    []*batch     // batches that await their replies, oldest first
 	sentScripts map[any]bool // hashes of the scripts whose source was sent
 	sawNoScript bool         // the server has answered NOSCRIPT
@@ -62,6 +63,9 @@ type batch struct {
 	calls []*call
 	cmds  []redis.Cmder
 	began time.Time
+
+	wait        *attemptCmd   // follows cmds; nil unless a call has a Confirmation
+	waitTimeout time.Duration // how long wait may block
 
 	usePipelinePool bool            // send even a single command as a pipeline
 	ctx             context.Context // context with which the batch is sent
@@ -177,6 +181,8 @@ func (s *Server) nextBatch(l lane) *batch {
 	maxInFlight := 1
 	if l == urgentLane {
 		maxInFlight = maxUrgentBatches
+	} else if l == confirmedLane {
+		maxInFlight = maxConcurrentWaits
 	} else if took := time.Duration(s.b.lastRoundTrip.Load()); n >= fullBatchSize && took > 0 && took < fastRoundTrip {
 		n = fullBatchSize
 		maxInFlight = maxFullBatches
@@ -203,6 +209,7 @@ func (s *Server) nextBatch(l lane) *batch {
 		bt.ctx, bt.cancel = context.WithCancel(s.b.lifetime)
 		bt.usePipelinePool = bt.calls[0].usePipelinePool
 	}
+	bt.addWait(s.b.lifetime)
 	s.inFlight = append(s.inFlight, bt)
 	for i, c := range bt.calls {
 		c.batch = bt
@@ -273,11 +280,11 @@ func (s *Server) runBatch(bt *batch) *batch {
 	}
 	switch {
 	case b.cfg.Redis != nil && first.lane == urgentLane:
-		s.sendUrgent(ctx, rdb, bt.cmds...)
+		s.sendUrgent(ctx, rdb, bt.pipeline()...)
 	case bt.usePipelinePool:
-		sendPipeline(ctx, rdb, bt.cmds...)
+		sendPipeline(ctx, rdb, bt.pipeline()...)
 	default:
-		send(ctx, rdb, bt.cmds...)
+		send(ctx, rdb, bt.pipeline()...)
 	}
 
 	errs := make([]error, len(bt.cmds))
@@ -286,11 +293,12 @@ func (s *Server) runBatch(bt *batch) *batch {
 	demoted := false
 	for i, cmd := range bt.cmds {
 		c := bt.calls[i]
-		err := cmd.Err()
+		ofWait, err := bt.failure(cmd)
 		if err != nil && !errors.Is(err, lastErr) { // usually all commands share one error
 			lastErr = err
 			classified = s.classifyError(err)
 			nameRefusedCommand(classified, c.Source)
+			b.explainMajority(classified, ofWait)
 			s.markWritePause(classified, bt.began)
 			s.outage.recordFailure(classified, bt.began)
 			s.refusals.recordFailure(classified)
@@ -310,8 +318,10 @@ func (s *Server) runBatch(bt *batch) *batch {
 		s.refusals.recordWrite()
 	}
 	if slices.Contains(errs, nil) { // update the health before any caller gets its result
-		roundTrips := 1 + len(bt.calls)/callsPerTrip
-		b.lastRoundTrip.Store(int64(time.Since(bt.began)) / int64(roundTrips))
+		if bt.wait == nil { // otherwise the time is that of the replicas
+			roundTrips := 1 + len(bt.calls)/callsPerTrip
+			b.lastRoundTrip.Store(int64(time.Since(bt.began)) / int64(roundTrips))
+		}
 		s.outage.recordReply()
 		b.health.recordReply(wrote)
 	}
@@ -353,6 +363,9 @@ func (s *Server) finishBatch(bt *batch, errs []error) *batch {
 		var value any
 		if errs[i] == nil {
 			value = bt.cmds[i].(*attemptCmd).Val()
+		}
+		if errs[i] == nil && c.batch == bt { // the caller of an abandoned call may be reading its result
+			c.result.Confirmed = bt.confirmed()
 		}
 		s.completeOrRequeue(c, bt, value, errs[i])
 	}

@@ -32,6 +32,7 @@ type Result struct {
 	// Any Value then comes from a later attempt.
 	MayHaveRun bool
 	Delay      time.Duration // time from the call until the answered attempt was sent
+	Confirmed  int           // replicas that have received the command, if a Confirmation asked for that
 }
 
 // A call is the state of a Command from Do until its Result. Server.mu guards the fields that
@@ -40,6 +41,7 @@ type call struct {
 	Command
 	server     *Server
 	lane       lane
+	confirm    Confirmation
 	callerCtx  context.Context
 	queuedAt   time.Time
 	probeAfter time.Duration // how long a reply may be missing before the server is probed
@@ -79,7 +81,14 @@ func (b *Backend) Do(ctx context.Context, cmd Command, grace time.Duration) Resu
 
 // do queues cmd on s, and waits for its result, at most until grace after ctx is done.
 func (s *Server) do(ctx context.Context, cmd Command, probeAfter, grace time.Duration) Result {
-	c := &call{Command: cmd, server: s, callerCtx: ctx, queuedAt: time.Now(), probeAfter: probeAfter}
+	return s.await(&call{Command: cmd, callerCtx: ctx, probeAfter: probeAfter}, grace)
+}
+
+// await queues c on s, and waits for its result, at most until grace after its caller's context is done.
+func (s *Server) await(c *call, grace time.Duration) Result {
+	ctx := c.callerCtx
+	c.server = s
+	c.queuedAt = time.Now()
 	bt, alone := s.enqueue(c)
 	if alone && s.mayInline(ctx) {
 		bt = s.runBatch(bt)
@@ -126,23 +135,23 @@ func (b *Backend) await(ctx context.Context, done <-chan *call, grace time.Durat
 
 // DoAll sends commands together, and yields the result for each index as it arrives.
 func (b *Backend) DoAll(ctx context.Context, cmds []Command) iter.Seq2[int, Result] {
-	return b.doAll(ctx, cmds, ordinaryLane, defaultProbeAfter)
+	return b.doAll(ctx, cmds, ordinaryLane, defaultProbeAfter, Confirmation{})
 }
 
 // DoUrgent is like DoAll, but the commands do not wait for ordinary ones. The server is probed for
 // a dead connection when a reply has been missing for probeAfter.
-func (b *Backend) DoUrgent(ctx context.Context, cmds []Command, probeAfter time.Duration) iter.Seq2[int, Result] {
-	return b.doAll(ctx, cmds, urgentLane, probeAfter)
+func (b *Backend) DoUrgent(ctx context.Context, cmds []Command, probeAfter time.Duration, confirm Confirmation) iter.Seq2[int, Result] {
+	return b.doAll(ctx, cmds, urgentLane, probeAfter, confirm)
 }
 
-func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, probeAfter time.Duration) iter.Seq2[int, Result] {
+func (b *Backend) doAll(ctx context.Context, cmds []Command, l lane, probeAfter time.Duration, confirm Confirmation) iter.Seq2[int, Result] {
 	return func(yield func(int, Result) bool) {
 		done := make(chan *call, len(cmds))
 		queuedAt := time.Now()
 		calls := make([]*call, len(cmds))
 		byServer := map[*Server][]*call{}
 		for i, cmd := range cmds {
-			c := &call{Command: cmd, lane: l, callerCtx: ctx, queuedAt: queuedAt, probeAfter: probeAfter, index: i, done: done}
+			c := &call{Command: cmd, lane: l, confirm: confirm, callerCtx: ctx, queuedAt: queuedAt, probeAfter: probeAfter, index: i, done: done}
 			c.server, c.result.Err = b.serverFor(ctx, cmd.Key)
 			if c.server == nil {
 				done <- c

@@ -62,6 +62,7 @@ var replyRules = []replyRule{
 	{"READONLY", Reconnect, CauseReadOnly, "it is a replica and takes no writes", primaryFix},
 	{"REDIRECT", Reconnect, CauseReadOnly, "it is a replica and takes no writes", primaryFix},
 	{"MASTERDOWN", Reconnect, CauseReadOnly, "it is a replica that has lost its primary", primaryFix},
+	{"ERR WAIT cannot be used with", Reconnect, CauseReadOnly, "it is a replica and takes no writes", primaryFix},
 	{"UNBLOCKED", Reconnect, CauseReadOnly, "it has just become a replica", primaryFix},
 
 	{"TRYAGAIN", Retry, CauseOther, movingText, movingFix},

@@ -55,10 +55,11 @@ func (s *Server) checkAt(t time.Time) {
 const callsPerTrip = 100
 
 // allowedDuration returns how long bt may take before it is overdue: at least atLeast, and at least
-// two recent round trips, so that a slow server gets few connections. A large batch gets longer.
+// two recent round trips, so that a slow server gets few connections. A large batch gets longer,
+// and so does one that ends with a WAIT.
 func (s *Server) allowedDuration(bt *batch, atLeast time.Duration) time.Duration {
 	roundTrips := 2 + len(bt.calls)/callsPerTrip
-	return max(atLeast, time.Duration(roundTrips)*time.Duration(s.b.lastRoundTrip.Load()))
+	return max(atLeast, bt.waitTimeout+time.Duration(roundTrips)*time.Duration(s.b.lastRoundTrip.Load()))
 }
 
 // checkOverdue probes s if its oldest batch is overdue.
