@@ -91,6 +91,9 @@ type RedisConfig struct {
 	// SentinelPasswordFile has the password of the Sentinels, in place of the one in the URL.
 	SentinelPasswordFile string `yaml:"sentinel_password_file"`
 	Prefix               string `yaml:"prefix"` // of the keys; default "peer:"
+	// MajorityOf is the number of Redis servers, with which locks stay exclusive through a failover;
+	// see lockclient.Config.MajorityOf. It must be the same on all hosts. Default 0, which is off.
+	MajorityOf int `yaml:"majority_of"`
 	// WaitReplicas is how many replicas must confirm a grant; default 0.
 	WaitReplicas int `yaml:"wait_replicas"`
 	// QuietAfterStart is for how long after its start the Redis grants no locks. It must
@@ -118,6 +121,7 @@ func (r RedisConfig) Client() lockclient.Config {
 		Username:        r.Username,
 		PasswordFile:    r.PasswordFile,
 		Prefix:          r.Prefix,
+		MajorityOf:      r.MajorityOf,
 		WaitReplicas:    r.WaitReplicas,
 		QuietAfterStart: r.QuietAfterStart,
 		NoHistory:       r.History == "false",

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/peerhq/peer/internal/advisory"
 	"github.com/peerhq/peer/internal/naming"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/lease"
@@ -31,7 +32,8 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 // Redis reports a transient condition, such as a failover, a slot migration or
 // Config.QuietAfterStart, or a node of a Cluster does not answer. Then it asks again until ctx's
 // deadline, or for the lock's TTL if ctx has no deadline. A waiter that is in the queue already
-// keeps its place and asks again until Redis is back. See OnRetry.
+// keeps its place and asks again until Redis is back. See OnRetry. The wait for a new primary under
+// Config.MajorityOf does not count towards that TTL.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
 	return c.acquire(ctx, name, true, opts)
 }
@@ -47,6 +49,9 @@ func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Opt
 		err = ErrClosed
 	default:
 		defer c.store.tasks.End()
+		if c.majority > 0 && !advisory.IsMarked(ctx) {
+			r.Servers = c.cfg.MajorityOf
+		}
 		var l *Lock
 		l, withdrawn, err = c.obtainOrWithdraw(ctx, r)
 		if err == nil {
@@ -103,6 +108,7 @@ func (e acquireError) AwaitWithdrawal(ctx context.Context) {
 // waiter that sends no heartbeat, and the duration of the first lease of a lock that is handed to a
 // waiter.
 func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
+	retryUntil := r.began.Add(r.TTL) // unless ctx has a deadline
 	for failures := 0; ; {
 		a, sent, err := c.sendAcquire(ctx, r)
 		switch {
@@ -120,18 +126,35 @@ func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 		if errors.Is(ctx.Err(), context.Canceled) {
 			return nil, context.Cause(ctx)
 		}
+		left, paused := pauseLeft(err)
+		if paused {
+			retryUntil = time.Now().Add(left + r.TTL)
+		}
 		_, hasDeadline := ctx.Deadline()
-		retriedLongEnough := !hasDeadline && time.Since(r.began) >= r.TTL
+		retriedLongEnough := !hasDeadline && !time.Now().Before(retryUntil)
 		mayPass := isTransient(err) || c.awaitsFailover(err)
 		if r.Claim == 0 || !mayPass || retriedLongEnough {
 			return nil, err
 		}
 		r.reportRetry(err)
-		if !c.store.waitBeforeRetry(ctx, failures) {
+		if !c.waitAfter(ctx, err, failures) {
 			return nil, cmp.Or(context.Cause(ctx), ErrClosed)
 		}
 		failures++
 	}
+}
+
+// waitAfter is store.waitBeforeRetry after err. It returns early when the lock's pause ends.
+func (c *Client) waitAfter(ctx context.Context, err error, failures int) bool {
+	left, paused := pauseLeft(err)
+	if !paused {
+		return c.store.waitBeforeRetry(ctx, failures)
+	}
+	pause, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer time.AfterFunc(left, cancel).Stop()
+	c.store.waitBeforeRetry(pause, failures)
+	return ctx.Err() == nil && c.store.lifetime.Err() == nil
 }
 
 // awaitsFailover reports whether err is the silence of a Cluster's primary, which the other nodes
@@ -158,7 +181,7 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		if r.mayBeInRedis {
 			acquire = r.AcquireAgain
 		}
-		reply := c.store.run(ctx, acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), 0)
+		reply := c.runConfirmed(ctx, acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), r.TTL/grantConfirmDivisor)
 		r.mayBeInRedis = r.mayBeInRedis || reply.MayHaveRun
 		r.Unanswered = r.Unanswered || reply.MayHaveRun
 		if reply.Err != nil {
@@ -178,6 +201,9 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		r.mayBeInRedis = r.mayBeInRedis || err != nil || a.Held || r.Claim > 0
 		r.ticket = cmp.Or(a.Ticket, r.ticket)
 		sent = sent.Add(reply.Delay)
+		if c.majority > 0 {
+			err = c.applyMajority(ctx, r, reply, a, err)
+		}
 		if a.IsForeignWithoutExpiry() {
 			err = c.foreignValueError(r)
 		}
@@ -202,20 +228,25 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 			return nil, fmt.Errorf("wait for %q: %w", r.name, context.Cause(ctx))
 		case isFinal(failure):
 			return nil, failure
-		case grant.Fence != 0 && c.cfg.QuietAfterStart == 0: // otherwise acquire.lua must check the uptime of Redis
+		case grant.Fence != 0 && c.trustsHandOvers():
 			if l, err := c.acceptGrant(ctx, r, grant, w.SentAt, r.Claim); !errors.Is(err, errLateGrant) {
 				return l, err
 			}
 			fallthrough
 		case grant.Fence != 0 || retry:
 			l, err := c.retryQueued(ctx, r)
+			released := errors.Is(err, ErrNotReplicated) && !isTransient(err) // by Config.WaitReplicas
 			switch {
-			case l != nil, isFinal(err) && ctx.Err() == nil, errors.Is(err, ErrNotReplicated):
+			case l != nil, isFinal(err) && ctx.Err() == nil, released:
 				return l, err
 			case err == nil:
 				failures = 0
 			case ctx.Err() == nil:
-				c.requests.retryAfter(r, err, backend.Backoff(failures))
+				pause := backend.Backoff(failures)
+				if left, paused := pauseLeft(err); paused {
+					pause = min(pause, left)
+				}
+				c.requests.retryAfter(r, err, pause)
 				failures++
 			}
 			continue
@@ -237,6 +268,10 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 		}
 	}
 }
+
+// trustsHandOvers reports whether a message that hands over a lock is a grant. Otherwise it is a hint
+// to ask again, because only an acquisition checks the server's uptime, its term and its replicas.
+func (c *Client) trustsHandOvers() bool { return c.cfg.QuietAfterStart == 0 && c.majority == 0 }
 
 // retryQueued repeats the acquisition for the queued request r. It returns nil, nil if r stays in
 // the queue.
@@ -277,7 +312,7 @@ func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sen
 	if !ok {
 		return nil, ErrClosed
 	}
-	if c.cfg.WaitReplicas > 0 {
+	if c.cfg.WaitReplicas > c.majority.replicas() {
 		if err := c.renewer.replicate(ctx, l); err != nil {
 			l.end(ErrReleased)
 			return nil, err

@@ -29,16 +29,18 @@ const (
 // second, and calls in between fail with the last error.
 //
 // A Client runs these goroutines: one that pings Redis, one that calls OnEvent if that is set, one
-// that periodically resolves host names, one that follows the primary if there are Sentinels, two
-// for each subscription (from the first waiter on), and short-lived ones: for each batch of
-// commands, for renewals, for the heartbeats of waiters, and to withdraw abandoned requests. Close
-// waits for all of them.
+// that periodically resolves host names, one that follows the primary if there are Sentinels, one
+// for Config.MajorityOf, two for each subscription (from the first waiter on), and short-lived ones:
+// for each batch of commands, for renewals, for the heartbeats of waiters, and to withdraw abandoned
+// requests. Close waits for all of them.
 type Client struct {
 	cfg  Config
 	id   string        // "node/instance"; the prefix of this client's request IDs
 	seq  atomic.Uint64 // sequence number of the last request
 	meta string        // default holder metadata (node, PID, command), encoded for Redis
 
+	majority  majority
+	terms     termWatcher
 	store     store
 	requests  requestTable
 	renewer   renewer
@@ -91,7 +93,13 @@ func (c *Client) open() (err error) {
 	c.renewer.c = c
 	c.renewer.Wake = c.renewer.renewDue
 	c.events = startEvents(c.cfg.OnEvent)
+	c.majority = majority(c.cfg.MajorityOf)
+	c.terms.c = c
+	c.terms.wake = make(chan struct{}, 1)
 	c.store.Start()
+	if c.majority > 0 {
+		c.store.tasks.Go(c.terms.run)
+	}
 	return nil
 }
 

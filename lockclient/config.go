@@ -73,6 +73,14 @@ type Config struct {
 	Command string
 	// TTL is how long a lock remains held after its holder has died. Default: 15 s.
 	TTL time.Duration
+	// MajorityOf is the number of Redis servers: the primary and all its replicas. If it is set, two
+	// holders never overlap because Redis has failed over, was partitioned, has restarted or has lost
+	// its data. A grant or renewal then counts only once a majority of the servers has it, and a new
+	// primary grants a lock only after that lock's time to live; until then Acquire retries, and
+	// TryAcquire fails with CauseNewPrimary. All clients must set the same number, and their user needs
+	// the rights +info and +wait. A Cluster is refused. See "When the guarantees apply" in the package
+	// documentation. Default: 0, which is off.
+	MajorityOf int
 	// WaitReplicas is how many replicas must confirm a grant. If they do not within a
 	// quarter of the time to live, at least 100 ms, the lock is released and the error is
 	// ErrNotReplicated. This makes it less likely that a failover loses a grant, but not
@@ -166,6 +174,9 @@ func (c Config) validate() error {
 		errs = append(errs,
 			errors.New(naming.Choose("Config.QuietAfterStart and WaitReplicas", "redis.quiet_after_start and redis.wait_replicas")+" cannot be negative"))
 	}
+	if c.MajorityOf < 0 {
+		errs = append(errs, fmt.Errorf("%s is %d: set it to the number of Redis servers, or to 0", backend.MajoritySetting(), c.MajorityOf))
+	}
 	return errors.Join(errs...)
 }
 
@@ -209,7 +220,7 @@ const (
 func (c Config) backend() backend.Config {
 	b := backend.Config{
 		Redis: c.Redis, URL: c.URL, Username: c.Username, ServerName: c.ServerName, TLS: c.TLS, Files: c.files,
-		Dial: c.Dial, Lookup: c.lookup, Timeout: min(max(c.TTL, minCallTimeout), maxCallTimeout),
+		Dial: c.Dial, Lookup: c.lookup, Timeout: min(max(c.TTL, minCallTimeout), maxCallTimeout), MajorityOf: c.MajorityOf,
 	}
 	if b.Dial == nil {
 		b.Dial = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext

@@ -143,6 +143,7 @@ const (
 	CauseDatabase   Cause = "database"         // there is no database with this number
 	CauseCommand    Cause = "unsupported"      // an old Redis or a proxy does not know a command
 	CauseStarted    Cause = "just started"     // Config.QuietAfterStart has not passed yet
+	CauseNewPrimary Cause = "new primary"      // Config.MajorityOf is waiting until earlier holders have stopped
 	CauseOther      Cause = "other"
 )
 

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/peerhq/peer/internal/advisory"
 )
 
 const (
@@ -30,6 +32,8 @@ type Server struct {
 	// Keys counts the keys in the database, to show what fills it. It is nil unless Redis is out of
 	// memory, or uses four fifths of its maxmemory.
 	Keys *KeyCount
+	// Term describes the primary, and is zero without Config.MajorityOf.
+	Term Term
 }
 
 // Replica is a replica of a Redis.
@@ -49,7 +53,8 @@ var infoFields = []string{
 
 // Examine checks whether locks work in the Redis of cfg, including the ACL permissions that they
 // need. Over new connections it pings all primaries, acquires a test lock, waits for it, hands it
-// over and releases it. The error tells why locks do not work, and where.
+// over and releases it. The error tells why locks do not work, and where. A new primary that only
+// has to wait (see Config.MajorityOf) is no error.
 func Examine(ctx context.Context, cfg Config) (Server, error) {
 	cfg.OnEvent = nil
 	cfg.Logger = nil
@@ -74,7 +79,11 @@ func Examine(ctx context.Context, cfg Config) (Server, error) {
 			return s, acquireError{err: err}
 		}
 	}
-	if err := c.checkHandover(ctx); err != nil {
+	s.Term, err = c.examineTerm(ctx)
+	if err == nil {
+		err = c.checkHandover(advisory.Mark(ctx))
+	}
+	if err != nil {
 		if u, ok := errors.AsType[*UnavailableError](err); ok && u.Cause == CauseMemory {
 			s.Keys = c.countKeys(ctx)
 		}
@@ -89,6 +98,15 @@ func Examine(ctx context.Context, cfg Config) (Server, error) {
 		s.Keys = c.countKeys(ctx)
 	}
 	return s, asUnavailable(err, "")
+}
+
+// examineTerm tests the majority, for which checkHandover would keep waiting.
+func (c *Client) examineTerm(ctx context.Context) (Term, error) {
+	if c.majority == 0 {
+		return Term{}, nil
+	}
+	term, err := c.confirmTerm(ctx)
+	return termOf(term), err
 }
 
 // nearlyFull reports whether Redis uses four fifths of its maxmemory.

@@ -71,11 +71,12 @@ func (rn *renewer) sendRenewals(ctx context.Context, locks []*Lock, cmds []backe
 	// connection after TTL/8 leaves time to try three connections.
 	sent := lease.Now()
 	probeAfter := locks[0].req.TTL / 8
-	for i, r := range rn.c.store.DoUrgent(ctx, cmds, probeAfter, backend.Confirmation{}) {
+	confirm := rn.c.majority.within(locks[0].req.TTL / renewalConfirmDivisor)
+	for i, r := range rn.c.store.DoUrgent(ctx, cmds, probeAfter, confirm) {
 		if r.Err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			r.Err = rn.c.timeoutError(r.Err)
 		}
-		last = rn.handleAnswer(locks[i], sent.Add(r.Delay), outcomeErr(r))
+		last = rn.handleAnswer(locks[i], sent.Add(r.Delay), rn.c.confirmedOutcome(r))
 	}
 	return last
 }
@@ -136,7 +137,8 @@ func (rn *renewer) renewNow(ctx context.Context, l *Lock, call script.Call) erro
 }
 
 // ErrNotReplicated means that too few replicas confirmed the grant in time, see
-// Config.WaitReplicas. The lock was released.
+// Config.WaitReplicas. The lock was released. The *UnavailableError of a primary that lacks the
+// majority of Config.MajorityOf matches it too.
 var ErrNotReplicated = errors.New("lock not replicated")
 
 // maxReplicaWait bounds one WAIT command, so that it ends before the read timeout of most clients.
@@ -154,7 +156,12 @@ func (rn *renewer) replicate(ctx context.Context, l *Lock) error {
 		} else if err != nil {
 			return err
 		}
-		if !l.updateLease(func(h *lease.Holder) { h.Extend(sent.Add(r.Delay)) }) {
+		held := l.updateLease(func(h *lease.Holder) {
+			if n >= rn.c.majority.replicas() {
+				h.Extend(sent.Add(r.Delay))
+			}
+		})
+		if !held {
 			return fmt.Errorf("%w: Redis no longer has the lock", ErrNotReplicated)
 		}
 		if n >= want {

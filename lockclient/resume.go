@@ -87,8 +87,8 @@ func (c *Client) takeOver(ctx context.Context, r *request) (*Lock, error) {
 		}
 		tried = hold.ID
 		sent := lease.Now()
-		reply := c.store.run(ctx, r.Resume(hold, c.cfg.Node, c.store.IsCluster()), 0)
-		err = outcomeErr(reply)
+		reply := c.runConfirmed(ctx, r.Resume(hold, c.cfg.Node, c.store.IsCluster()), r.TTL/grantConfirmDivisor)
+		err = c.confirmedOutcome(reply)
 		if isNotHeld(err) {
 			continue
 		}

@@ -1,6 +1,7 @@
 package lockclient
 
 import (
+	"cmp"
 	"errors"
 	"sync/atomic"
 	"time"
@@ -18,6 +19,9 @@ type Stats struct {
 	LastError error
 	Held      int // locks held
 	Waiting   int // waiters in queues
+	// Term describes the primary, and is zero without Config.MajorityOf. While it is younger than
+	// Config.TTL, LastError has CauseNewPrimary.
+	Term Term
 
 	// Counts since the start.
 	Acquired, Lost                   uint64
@@ -42,6 +46,9 @@ func (c *Client) Stats() Stats {
 		Expired: n.expired.Load(), Deleted: n.deleted.Load(), Stolen: n.stolen.Load(), Forced: n.forced.Load(),
 		Renewed: n.renewed.Load(), RenewFailed: n.renewFailed.Load(),
 	}
+	term, problem := c.terms.state()
+	s.Term = term
+	s.LastError = cmp.Or(s.LastError, problem)
 	s.Held, s.Waiting = c.requests.count()
 	return s
 }
@@ -85,6 +92,7 @@ func (c *Client) healthChanged(before, now backend.Health) {
 		log.Info("redis is back", "addr", addr)
 	}
 	if before.Known && !before.Up {
+		c.terms.checkSoon()
 		c.requests.retryAll(nil) // waiters and holders retry now instead of after their backoff
 	}
 }

@@ -40,6 +40,10 @@ type Request struct {
 	Claim time.Duration // queue timeout and initial lease of a waiter; 0 means not to wait
 	Limit int           // how many may hold the lock together, or Exclusive or Unlimited
 
+	// Servers is the number of Redis servers if the request must wait for a new primary, or else 0.
+	// See acquireterm.lua.
+	Servers int
+
 	Strict bool // refuse the request if others share the lock with another Limit
 	// Unanswered is true if an acquisition got no reply, and so may still reach Redis.
 	Unanswered bool
@@ -104,6 +108,10 @@ func (r *Request) acquireCall(ticket uint64, repeated bool, n Notify, minUptime 
 	b = strconv.AppendUint(append(b, ' '), ticket, 10)
 	b = append(append(b, ' '), n.mode()...)
 	b = append(append(b, ' '), n.Channel...)
+	if r.Servers > 0 {
+		keys := append(r.Keys.all[:], TermKey(r.Keys.prefix))
+		return acquireTerm.call(&r.Keys, keys, r.ID, r.TTL.Milliseconds(), r.Meta, string(b), minUptime.Milliseconds(), r.HandedOver, r.Servers)
+	}
 	script := acquire
 	if minUptime > 0 {
 		script = quiet

@@ -42,7 +42,8 @@ func unexpectedReply(source string, reply any) error {
 	return fmt.Errorf("decode the answer of %s: unexpected %q", source, reply)
 }
 
-// DecodeAnswer parses the reply to Acquire. The error may be a *MinUptimeError or a *LimitError.
+// DecodeAnswer parses the reply to Acquire. The error may be a *MinUptimeError or a *LimitError, and with
+// Request.Servers a *YoungTermError, an *UnrecordedTermError or a *NoIDError.
 func DecodeAnswer(reply any) (Answer, error) {
 	s, _ := reply.(string)
 	switch kind, rest, _ := strings.Cut(s, " "); kind {
@@ -74,6 +75,16 @@ func DecodeAnswer(reply any) (Answer, error) {
 		var up, least int64
 		if _, err := fmt.Sscan(rest, &up, &least); err == nil {
 			return Answer{}, &MinUptimeError{millis(up), millis(least)}
+		}
+	case "paused":
+		if left, err := strconv.ParseInt(rest, 10, 64); err == nil {
+			return Answer{}, &YoungTermError{millis(left)}
+		}
+	case "unrecorded":
+		return Answer{}, &UnrecordedTermError{rest}
+	case "noid":
+		if err := decodeNoID(s); err != nil {
+			return Answer{}, err
 		}
 	}
 	return Answer{}, unexpectedReply("acquire.lua", reply)

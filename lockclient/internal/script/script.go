@@ -10,6 +10,8 @@
 //	PREFIX{NAME}:w   the waiters: until when they are valid, and how to send them messages
 //	PREFIX{NAME}:h   the shared holds, sorted by their expiry
 //
+// One more key, PREFIXterm, exists only under Config.MajorityOf of lockclient; see readterm.lua.
+//
 // An ID identifies one attempt of one client, so a script may be sent again: a lost answer, a
 // broken connection or a flushed script cache leaves nothing behind and acquires nothing twice.
 // Only Redis reads a wall clock, its own; the clocks of hosts may be wrong by hours. The ID of a
@@ -29,6 +31,8 @@ var files embed.FS
 var (
 	acquire      = load("acquire.lua")
 	quiet        = load("quiet.lua")
+	acquireTerm  = load("acquireterm.lua")
+	term         = load("term.lua")
 	release      = load("release.lua")
 	leave        = load("leave.lua")
 	renew        = load("renew.lua")

@@ -1,0 +1,39 @@
+-- acquireterm.lua is acquire.lua for a primary that waits out its predecessor: it grants a lock
+-- only if the term (see readterm.lua) is at least as old as the lock's time to live.
+--
+-- KEYS  6 the record of the term; the others are as in acquire.lua
+-- ARGV  5 the quiet period of uptime.lua, or 0   7 number of servers; the others are as in acquire.lua
+-- Returns "unrecorded id" if the term has no record. The script has then written, so that a WAIT
+--         can confirm that id for term.lua.
+--         "paused left" if the term is too young, with the time left in ms.
+--         What acquire.lua returns otherwise, and also if others hold the lock, so that a job is
+--         skipped at once and a waiter can join the queue.
+if ARGV[5] ~= '0' then
+--#include uptime.lua
+end
+local term_key, servers = KEYS[6], tonumber(ARGV[7])
+--#include readterm.lua
+
+local function acquire()
+--#include acquire.lua
+end
+
+local function held_by_others()
+--#include readlock.lua
+  if held then return string.sub(held, 1, #ARGV[1] + 1) ~= ARGV[1] .. '|' end
+--#include sharedholds.lua
+  local shared_count = prune_shared_holds(now)
+  local slots = tonumber(string.match(ARGV[4], '^%+?=?(%d+)') or 1) -- an exclusive request has no number
+  return slots > 0 and shared_count >= slots
+end
+
+local left = began and began + ARGV[2] - now
+if left and left <= 0 then return acquire() end
+if held_by_others() then
+  local answer = acquire()
+  -- It is a grant if one of the shared holds was the request's own, or has expired meanwhile.
+  if string.sub(answer, 1, 2) ~= '1 ' then return answer end
+end
+if left then return string.format('paused %.0f', left) end
+redis.call('SET', term_key, record or '')
+return 'unrecorded ' .. replid

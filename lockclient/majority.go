@@ -1,0 +1,142 @@
+package lockclient
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/peerhq/peer/lockclient/internal/backend"
+	"github.com/peerhq/peer/lockclient/internal/script"
+)
+
+// Config.MajorityOf keeps locks exclusive through a failover with two rules:
+//
+//  1. Only a confirmed write counts. A grant, a renewal, a resume or a minimum duration takes effect
+//     once so many replicas have it that they and the primary are a majority of the servers.
+//  2. A new primary waits out the old one. It grants a lock only when one time to live has passed
+//     since a majority first confirmed one of its writes. term.go keeps the record of that moment.
+//
+// A server follows one primary at a time. So once the new primary has a majority, the old one has
+// none and extends no lease, and one time to live later all its leases have ended.
+
+const (
+	// minConfirmTimeout leaves a replica time to answer on a busy host, however short the time to live.
+	minConfirmTimeout = 100 * time.Millisecond
+	// grantConfirmDivisor gives a grant the same part of its time to live as Config.WaitReplicas does.
+	grantConfirmDivisor = 4
+	// renewalConfirmDivisor ends a renewal's WAIT before its connection is suspected, after TTL/8.
+	renewalConfirmDivisor = 12
+)
+
+// A majority is Config.MajorityOf: the number of Redis servers, or 0 if the rules are off.
+type majority int
+
+// replicas returns how many replicas must confirm a write.
+func (m majority) replicas() int { return int(m) / 2 }
+
+// within returns the confirmation that a write needs, with about this timeout.
+func (m majority) within(timeout time.Duration) backend.Confirmation {
+	if m.replicas() == 0 {
+		return backend.Confirmation{}
+	}
+	return backend.Confirmation{Replicas: m.replicas(), Timeout: min(max(timeout, minConfirmTimeout), maxReplicaWait)}
+}
+
+// runConfirmed is like store.run, but also asks the replicas. If the script has written, pass the
+// result to checkConfirmed.
+func (c *Client) runConfirmed(ctx context.Context, call script.Call, timeout time.Duration) backend.Result {
+	r := c.store.DoConfirmed(ctx, backend.Command(call), c.majority.within(timeout))
+	r.Err = asUnavailable(r.Err, call.Key)
+	return r
+}
+
+// checkConfirmed returns an error unless a majority has the write whose result is r.
+func (c *Client) checkConfirmed(r backend.Result) error {
+	if r.Confirmed >= c.majority.replicas() {
+		return nil
+	}
+	c.terms.doubtMajority()
+	return asUnavailable(&backend.Error{
+		Addr: c.store.Addr, Cause: backend.CauseReadOnly, Action: backend.Retry, Err: noMajorityError{r.Confirmed, c.majority},
+		Fix: "start or reconnect the missing Redis servers; `INFO replication` lists the connected ones",
+	}, "")
+}
+
+// confirmedOutcome is outcomeErr for a renewal, which fails unless a majority has it.
+func (c *Client) confirmedOutcome(r backend.Result) error {
+	if err := outcomeErr(r); err != nil {
+		return err
+	}
+	return c.checkConfirmed(r)
+}
+
+// A noMajorityError means that too few replicas have confirmed a write.
+type noMajorityError struct {
+	confirmed int
+	majority  majority
+}
+
+func (e noMajorityError) Error() string {
+	return fmt.Sprintf("the primary has no majority: %d of %d replicas confirmed a write, and %s: %d requires %d",
+		e.confirmed, e.majority-1, backend.MajoritySetting(), e.majority, e.majority.replicas())
+}
+
+func (noMajorityError) Unwrap() error { return ErrNotReplicated }
+
+// applyMajority applies both rules to the reply to r's acquisition. answer and err are the decoded
+// reply. It returns why r cannot be granted, or else err.
+func (c *Client) applyMajority(ctx context.Context, r *request, reply backend.Result, answer script.Answer, err error) error {
+	var young *script.YoungTermError
+	var unrecorded *script.UnrecordedTermError
+	switch {
+	case err == nil && answer.Held:
+		return c.checkConfirmed(reply)
+	case errors.As(err, &young):
+		return c.newPrimaryError(young.Left)
+	case errors.As(err, &unrecorded):
+		if _, err := c.recordTerm(ctx, unrecorded.ID, reply); err != nil {
+			return err
+		}
+		c.terms.checkSoon()
+		return c.newPrimaryError(r.TTL)
+	}
+	return c.explainNoID(err)
+}
+
+// newPrimaryError returns the error for a lock that is paused for the time left.
+func (c *Client) newPrimaryError(left time.Duration) error {
+	return asUnavailable(&backend.Error{
+		Addr: c.store.Addr, Cause: string(CauseNewPrimary), Action: backend.Retry, Err: pauseError{left},
+		Fix: "wait; " + backend.MajoritySetting() + " pauses each lock for its time to live after a failover or restart",
+	}, "")
+}
+
+// A pauseError means that a new primary is waiting out the old one.
+type pauseError struct{ left time.Duration }
+
+func (e pauseError) Error() string {
+	seconds := (e.left + time.Second - 1).Truncate(time.Second)
+	return fmt.Sprintf("locks are paused for another %v, until any earlier holder has stopped", seconds)
+}
+
+// pauseLeft returns how much longer the lock is paused if err has CauseNewPrimary.
+func pauseLeft(err error) (left time.Duration, paused bool) {
+	pause, paused := errors.AsType[pauseError](err)
+	return pause.left, paused
+}
+
+// explainNoID converts a *script.NoIDError, and returns any other error unchanged.
+func (c *Client) explainNoID(err error) error {
+	noID, ok := errors.AsType[*script.NoIDError](err)
+	if !ok {
+		return err
+	}
+	e := &backend.Error{Addr: c.store.Addr, Cause: backend.CauseCommand, Action: backend.Final, Err: noID}
+	e.Fix = backend.MajoritySetting() + " needs that id: set it to 0 for this Redis"
+	if noID.Denied {
+		e.Cause = backend.CausePermission
+		e.Fix = backend.MajoritySetting() + " needs INFO: add +info to the ACL of the Redis user"
+	}
+	return asUnavailable(e, "")
+}

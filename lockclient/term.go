@@ -1,0 +1,182 @@
+package lockclient
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/peerhq/peer/lockclient/internal/backend"
+	"github.com/peerhq/peer/lockclient/internal/script"
+)
+
+// A Term describes the current primary of a Redis that is used with Config.MajorityOf. A new term
+// begins after each failover, restart or loss of data.
+type Term struct {
+	// Began is when a majority first confirmed this primary, on this host's clock, or zero if that is
+	// not known. No lock is granted until its time to live has passed since then.
+	Began time.Time
+	// Replicas is the number of replicas that respond.
+	Replicas int
+}
+
+func termOf(t script.Term) Term {
+	if t.Began == 0 {
+		return Term{Replicas: t.Replicas}
+	}
+	return Term{Began: time.Now().Add(-t.Age), Replicas: t.Replicas}
+}
+
+// readTerm returns the current term. It writes only if the term has no record or seems to lack
+// replicas, and then as confirmTerm does.
+func (c *Client) readTerm(ctx context.Context) (script.Term, error) {
+	term, err := c.decodeTerm(c.store.run(ctx, script.ReadTerm(c.cfg.Prefix, c.cfg.MajorityOf), 0))
+	settled := term.Began != 0 && term.Replicas >= c.majority.replicas()
+	if err != nil || settled {
+		return term, err
+	}
+	return c.confirmTerm(ctx)
+}
+
+// confirmTerm returns the current term, and records it if necessary. It fails unless a majority
+// confirms a write.
+func (c *Client) confirmTerm(ctx context.Context) (script.Term, error) {
+	probe := c.runConfirmed(ctx, script.ProbeTerm(c.cfg.Prefix, c.cfg.MajorityOf), maxReplicaWait)
+	term, err := c.decodeTerm(probe)
+	switch {
+	case err != nil:
+		return term, err
+	case term.Began == 0:
+		return c.recordTerm(ctx, term.ID, probe)
+	}
+	term.Replicas = max(term.Replicas, probe.Confirmed) // a replica may have connected during the WAIT
+	return term, c.checkConfirmed(probe)
+}
+
+// recordTerm records the term id, if a majority has confirmed probe, a write of that term.
+func (c *Client) recordTerm(ctx context.Context, id string, probe backend.Result) (script.Term, error) {
+	if err := c.checkConfirmed(probe); err != nil {
+		return script.Term{ID: id, Replicas: probe.Confirmed}, err
+	}
+	return c.decodeTerm(c.store.run(ctx, script.RecordTerm(c.cfg.Prefix, c.cfg.MajorityOf, id), 0))
+}
+
+func (c *Client) decodeTerm(r backend.Result) (script.Term, error) {
+	if r.Err != nil {
+		return script.Term{}, r.Err
+	}
+	term, err := script.DecodeTerm(r.Value)
+	return term, c.explainNoID(err)
+}
+
+const (
+	// termCheckInterval is the interval of an idle client's pings, which the checks make needless.
+	termCheckInterval = 2 * time.Second
+	// termRetryInterval follows a failed check. Each delay in recording a term prolongs the pause.
+	termRetryInterval = 250 * time.Millisecond
+	// firstTermCheckDelay spares a short-lived process the check.
+	firstTermCheckDelay = 50 * time.Millisecond
+)
+
+// A termWatcher records each new term, so that the pause runs out even if nobody asks for a lock. It
+// also knows whether the primary has a majority. Only its goroutine changes that state, so that the
+// log and the statistics do not follow the outcome of each request.
+//
+// Without Config.MajorityOf it does not run, and its state is zero.
+type termWatcher struct {
+	c       *Client
+	wake    chan struct{} // capacity 1
+	doubted atomic.Bool   // a write was not confirmed since the last check
+
+	mu      sync.Mutex
+	term    Term
+	problem error // no majority, or a refusal of the commands that the rules need
+}
+
+// checkSoon ends the pause between two checks.
+func (w *termWatcher) checkSoon() {
+	select {
+	case w.wake <- struct{}{}:
+	default:
+	}
+}
+
+// doubtMajority makes the next check test the replicas with a write. They may respond, but lag.
+func (w *termWatcher) doubtMajority() { w.doubted.Store(true) }
+
+// state returns the term, and why a lock with the client's own time to live cannot be granted, or nil.
+func (w *termWatcher) state() (Term, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	left := time.Until(w.term.Began.Add(w.c.cfg.TTL))
+	if w.problem == nil && left > 0 {
+		return w.term, w.c.newPrimaryError(left)
+	}
+	return w.term, w.problem
+}
+
+// run checks the term until the client closes.
+func (w *termWatcher) run() {
+	ctx := w.c.store.lifetime
+	var logged script.Term
+	mustWrite := true // the first check also tests the permission for WAIT
+	for pause := firstTermCheckDelay; w.sleep(ctx, pause); {
+		check := w.c.readTerm
+		doubted := w.doubted.Swap(false)
+		if doubted || mustWrite {
+			check = w.c.confirmTerm
+		}
+		term, err := check(ctx)
+		mustWrite = err != nil
+		pause = termCheckInterval
+		unsettled := err != nil || term.Began == 0
+		if unsettled && !isFinal(err) {
+			pause = termRetryInterval
+		}
+		if err != nil && !concernsMajority(err) { // an outage, which the backend reports
+			continue
+		}
+		w.setState(termOf(term), err)
+		isNew := term.ID != logged.ID || term.Began != logged.Began
+		if isNew && term.Began != 0 && term.Age < w.c.cfg.TTL {
+			logged = term
+			w.c.cfg.Logger.Warn("redis has a new primary or has lost its data; each lock is paused for its time to live",
+				"addr", w.c.store.Addr, "since", term.Age.Round(time.Second))
+		}
+	}
+}
+
+// concernsMajority reports whether err, from a check, comes from Config.MajorityOf rather than from an
+// outage.
+func concernsMajority(err error) bool {
+	u, ok := errors.AsType[*UnavailableError](err)
+	refused := ok && (u.Cause == CausePermission || u.Cause == CauseCommand)
+	return refused || errors.Is(err, ErrNotReplicated)
+}
+
+// setState stores the result of a check, and logs the beginning and the end of a problem.
+func (w *termWatcher) setState(term Term, problem error) {
+	w.mu.Lock()
+	hadProblem := w.problem != nil
+	w.term = term
+	w.problem = problem
+	w.mu.Unlock()
+	switch log := w.c.cfg.Logger; {
+	case problem != nil && !hadProblem:
+		log.Warn("redis cannot confirm locks; none can be acquired or renewed", "addr", w.c.store.Addr, "err", problem)
+	case problem == nil && hadProblem:
+		log.Info("redis confirms locks again", "addr", w.c.store.Addr)
+		w.c.requests.retryAll(nil) // holders renew now instead of after their backoff
+	}
+}
+
+// sleep waits for d or checkSoon, and reports whether ctx is still active.
+func (w *termWatcher) sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-w.wake:
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
