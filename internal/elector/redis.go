@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/advisory"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -80,7 +81,7 @@ func (r *Redis) Publish(ctx context.Context, name, node, text string, slots int)
 func (r *Redis) SetLockTTL(ttl time.Duration) { r.entryTTL.Store(int64(EntryTTL(ttl))) }
 
 func (r *Redis) tryAcquire(ctx context.Context, name string, opts []lockclient.Option) (*lockclient.Lock, error) {
-	lock, err := r.client.TryAcquire(ctx, name, opts...)
+	lock, err := r.client.TryAcquire(advisory.Mark(ctx), name, opts...)
 	if _, differ := errors.AsType[*lockclient.SlotsError](err); differ {
 		return nil, fmt.Errorf("%w: %w", ErrSlotsDiffer, err)
 	}

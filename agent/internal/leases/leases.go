@@ -27,6 +27,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
+	"github.com/peerhq/peer/internal/advisory"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/rideout"
 	"github.com/peerhq/peer/lockclient"
@@ -486,6 +487,9 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 		lockclient.WithPID(t.holderPID(ctx, q)), lockclient.Via(string(api.ViaAgent)))
 	if q.hostPID != q.pid {
 		opts = append(opts, lockclient.WithHostPID(q.hostPID))
+	}
+	if q.sharing != nil && api.IsElectionLock(name) { // a candidate's entry
+		ctx = advisory.Mark(ctx)
 	}
 	if wait == waitForever {
 		ctx = rideout.Allow(ctx)
