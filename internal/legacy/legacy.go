@@ -22,7 +22,8 @@ func IsUnknownLockMode(detail string) bool {
 
 var redisDetail = regexp.MustCompile(`^redis (.+?): ([a-z -]+): (.*)$`)
 
-// RedisFailure parses the detail of a Redis problem from an agent up to v0.6.0.
+// RedisFailure parses the detail of a Redis problem from an agent up to v0.6.0. The reason in a hold's
+// events has the same form in every release.
 func RedisFailure(detail string) (addr, cause, message string, ok bool) {
 	parts := redisDetail.FindStringSubmatch(detail)
 	if parts == nil {

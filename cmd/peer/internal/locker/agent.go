@@ -224,6 +224,10 @@ func reasonError(reason string) error {
 	if reason == "" {
 		return nil
 	}
+	addr, cause, message, _ := legacy.RedisFailure(reason)
+	if cause == string(lockclient.CauseNewPrimary) { // the only cause that changes what a waiter does
+		return &lockclient.UnavailableError{Addr: addr, Cause: lockclient.CauseNewPrimary, Err: errors.New(message)}
+	}
 	return errors.New(reason)
 }
 

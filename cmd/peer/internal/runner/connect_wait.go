@@ -26,8 +26,13 @@ var connectBackoff = retry.Backoff{First: 100 * time.Millisecond, Max: time.Seco
 // counted from the return of Redis.
 const abandonedGrantWait = 2 * time.Second
 
+// maxPrimaryWaits is for how many new primaries --connect-wait is extended. One failover may follow
+// another, but jobs must not pile up in silence while Redis keeps crashing.
+const maxPrimaryWaits = 2
+
 // acquireWhenReachable requests the lock. While Redis or the agent is unavailable it repeats the
-// request, until --connect-wait has passed since the first failure.
+// request, until --connect-wait has passed since the first failure. The wait for a new Redis primary
+// does not count.
 func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error) {
 	observer := waitObserver{a.progress(), a}
 	if a.spec.ConnectWait == 0 {
@@ -39,13 +44,21 @@ func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error)
 	}
 	defer quiet.stop()
 
-	var giveUpAt time.Time
+	var giveUpAt, lastFailure time.Time
+	extensionLeft := maxPrimaryWaits * a.request.TTL
 	afterOutage := false
 	for failures := 0; ; failures++ {
 		held, err := a.acquireOnce(ctx, quiet)
 		if failures == 0 {
 			giveUpAt = time.Now().Add(a.spec.ConnectWait)
+			lastFailure = time.Now()
 		}
+		if isNewPrimary(err) {
+			extension := min(time.Since(lastFailure), extensionLeft)
+			extensionLeft -= extension
+			giveUpAt = giveUpAt.Add(extension)
+		}
+		lastFailure = time.Now()
 		pause := min(connectBackoff.Jittered(failures), time.Until(giveUpAt))
 		switch {
 		case errors.Is(err, errLate):
@@ -136,6 +149,12 @@ func (a *Attempt) isUnavailable(err error) bool {
 	return code == exit.Unavailable
 }
 
+// isNewPrimary reports whether err says that the lock is paused by redis.majority_of.
+func isNewPrimary(err error) bool {
+	u, ok := errors.AsType[*lockclient.UnavailableError](err)
+	return ok && u.Cause == lockclient.CauseNewPrimary
+}
+
 // A quietObserver tells the user of an outage only when it has lasted for delay. Under cron, any
 // output causes a mail.
 type quietObserver struct {
@@ -147,7 +166,9 @@ type quietObserver struct {
 }
 
 func (o *quietObserver) Retrying(why error) {
-	if why != nil {
+	if isNewPrimary(why) && o.delay > 0 {
+		o.stop()
+	} else if why != nil {
 		o.showLater(func() { o.waitObserver.Retrying(why) })
 	} else if shown := o.stop(); shown {
 		o.waitObserver.Retrying(nil)

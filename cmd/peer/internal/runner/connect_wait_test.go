@@ -36,6 +36,7 @@ func (l scriptedLocker) Acquire(_ context.Context, _ locker.Request, o locker.Ob
 func TestConnectWaitOptionLimitsRetriesWhileRedisIsDown(t *testing.T) {
 	down := &lockclient.UnavailableError{Cause: lockclient.CauseRefused, Err: errors.New("no")}
 	held := &lockclient.HeldError{Name: "demo"}
+	paused := &lockclient.UnavailableError{Cause: lockclient.CauseNewPrimary, Err: errors.New("wait")}
 	// until makes the locker return first until d has elapsed, and second after that.
 	until := func(d time.Duration, first, second error) func(time.Duration, locker.Observer) error {
 		return func(elapsed time.Duration, _ locker.Observer) error {
@@ -70,6 +71,15 @@ func TestConnectWaitOptionLimitsRetriesWhileRedisIsDown(t *testing.T) {
 		"held by a request that the outage has cut off": {time.Minute, func(elapsed time.Duration, o locker.Observer) error {
 			return until(20*time.Second, down, until(21500*time.Millisecond, held, nil)(elapsed, o))(elapsed, o)
 		}, exit.OK, 22 * time.Second, 23 * time.Second, 0},
+		"a new primary":                 {time.Second, until(25*time.Second, paused, nil), exit.OK, 25 * time.Second, 26 * time.Second, 0},
+		"one new primary after another": {time.Second, until(time.Hour, paused, nil), exit.Unavailable, 31 * time.Second, 31 * time.Second, 0},
+		"a new primary in the queue": {time.Second, func(_ time.Duration, o locker.Observer) error {
+			o.Retrying(down)
+			o.Retrying(paused)
+			time.Sleep(time.Minute)
+			o.Retrying(nil)
+			return nil
+		}, exit.OK, time.Minute, time.Minute, 0},
 		"a short outage in the queue": {time.Minute, outageWhileWaiting(59 * time.Second), exit.OK, 59 * time.Second, 59 * time.Second, 0},
 		"a long outage in the queue":  {time.Minute, outageWhileWaiting(61 * time.Second), exit.OK, 61 * time.Second, 61 * time.Second, 2},
 	} {
@@ -77,7 +87,7 @@ func TestConnectWaitOptionLimitsRetriesWhileRedisIsDown(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				notes := make(lineChannel, 100)
 				spec := &Spec{
-					Request: locker.Request{Name: "demo"}, ConnectWait: tt.connectWait, TimeoutExitCode: exit.Timeout,
+					Request: locker.Request{Name: "demo", TTL: 15 * time.Second}, ConnectWait: tt.connectWait, TimeoutExitCode: exit.Timeout,
 					Out: &output.Printer{Name: "lock", Stderr: notes},
 				}
 				began := time.Now()
