@@ -64,17 +64,17 @@
 //   - The Redis server's clock and the holder's clock run at the same rate, to within 1%, and the
 //     server's clock is never set forward.
 //
-// Two clients can therefore hold the same lock, for up to one TTL, in these situations:
+// By default, two clients can therefore hold the same lock for up to one TTL if Redis fails over to a
+// replica that has not received the lock, or restarts from an old snapshot or with no data. Two
+// writable servers, as in a partition, allow two holders indefinitely, and issue tokens
+// independently: the newer holder's token may be lower, or even equal.
 //
-//   - Redis fails over to a replica that has not received the lock. Config.WaitReplicas makes this
-//     less likely.
-//   - Redis restarts from an old snapshot or with no data. Config.QuietAfterStart prevents a second
-//     holder in this case.
+// Config.MajorityOf prevents all of these, at the price of a pause after each failover or restart.
+// "Surviving a failover" in the manual's redis.md states that promise and its conditions. With a
+// Cluster, which it does not support, Config.WaitReplicas makes a lost grant less likely, and
+// Config.QuietAfterStart prevents a second holder after a restart.
 //
-// Two writable servers allow two holders indefinitely, and issue tokens independently: the newer
-// holder's token may be lower, or even equal.
-//
-// In the other cases, fencing works even if a condition is not met. The resource must reject every
+// With one writable server, fencing works even if a condition is not met. The resource must reject every
 // token that is lower than one it has already seen, and a holder must claim the resource with its
 // token before it reads. Without that claim, a former holder can still write between the new
 // holder's read and write, and that update is lost. See [FenceCheckLua] and [FenceCheckSQL].

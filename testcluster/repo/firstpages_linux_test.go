@@ -28,8 +28,9 @@ var prompt = regexp.MustCompile(`(?m)^(host-\w)\$ `)
 var fileComment = regexp.MustCompile(`^(?:#|//) (\w+\.\w+)\n`)
 
 // steps returns the commands that a page tells its reader to type. An sh block runs on the
-// workstation, unless its first line is "# on each host" or "# on HOST". In a console block, each
-// prompt names the host. A python, js or go block is saved in the workstation's current directory.
+// workstation, unless its first line is "# on each host", "# on HOST" or "# on HOST and HOST". In a
+// console block, each prompt names the host. A python, js or go block is saved in the workstation's
+// current directory.
 func steps(t *testing.T, page string) (all []step) {
 	t.Helper()
 	for _, b := range codeBlocks(t, page) {
@@ -70,7 +71,7 @@ func machinesOf(script string) []string {
 	case where == "each host":
 		return hostNames
 	default:
-		return []string{where}
+		return strings.Split(where, " and ")
 	}
 }
 

@@ -1,0 +1,168 @@
+package repo_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+const redisPage = "cmd/peer/manual/redis.md"
+
+// jobPeriod is how often the hosts start their job, in seconds.
+const jobPeriod = 10
+
+// workload starts a candidate for a leader and for two shards, a Python holder and a scheduled job.
+// The hosts share the parent directory. Each worker takes a file lock there, to detect an overlap,
+// and keeps touching a file while it runs.
+var workload = fmt.Sprintf(`
+	cat >worker <<-'END'
+		name=$1$PEER_SHARD
+		exec 9>../$name.lock
+		flock -n 9 || echo "$name on $HOST" >>../overlaps
+		echo $PEER_LOCK_FENCE >>../$name.tokens
+		while touch ../$name.alive; do sleep 0.2; done
+	END
+	cat >holder.py <<-'END'
+		import fcntl, pathlib, peerhq
+		def work(lock):
+		    with open("../python.lock", "w") as file:
+		        try:
+		            fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+		        except BlockingIOError:
+		            print("python", file=open("../overlaps", "a"))
+		        print(lock.fence, file=open("../python.tokens", "a"))
+		        while not lock.lost.wait(0.2):
+		            pathlib.Path("../python.alive").touch()
+		peerhq.Agent().lead("python", work)
+	END
+	peer elect --restart leader -- sh worker leader 2>>work.log &
+	peer elect --shards 2 mail -- sh worker shard 2>>work.log &
+	PYTHONPATH=../workstation/agent/api/python /usr/bin/python3 holder.py 2>>work.log &
+	while sleep $((%[1]d - $(date +%%s) %% %[1]d)); do
+		peer job --at-least %[2]ds --ttl 15s orders -- sh -c "echo $(($(date +%%s) / %[1]d)) >>../job.runs; touch ../job.alive" 2>>work.log &
+	done &`, jobPeriod, jobPeriod/2)
+
+var workers = []string{"leader", "shard0", "shard1", "python"}
+
+// A reader follows start.md and then the recipe for Sentinel, with its default timings. All work must
+// resume after each fault, and none may run twice.
+func TestSentinelRecipeKeepsLocksExclusive(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	inNamespaces(t, func(lan *lan) {
+		for _, s := range steps(t, "cmd/peer/manual/start.md") {
+			follow(t, lan, s)
+		}
+		followSentinelRecipe(t, lan)
+		outside := lan.machines[workstation]
+		lan.machines["host-a"].run(t, workload) // first, so that it has the work when its cable is cut
+		awaitWork(t, lan, "the start")
+		lan.machines["host-b"].run(t, workload)
+		lan.machines["host-c"].run(t, workload)
+
+		outside.run(t, "ip link set host-a down")
+		second := awaitPrimary(t, lan, "host-b", "host-a")
+		lan.machines["host-a"].await(t, "grep -q 'COMMAND was stopped' work.log")
+		awaitWork(t, lan, "a cut cable")
+		outside.run(t, "ip link set host-a up")
+		awaitReplicas(t, lan.machines[second])
+
+		leaders := readText(t, filepath.Join(lan.dir, "leader.tokens"))
+		script := regexp.MustCompile(`(?ms)^    \(\n      sentinel\(\).*?^    \)$`).FindString(readText(t, redisPage))
+		lan.machines[second].await(t, strings.ReplaceAll(`redis-cli() { command redis-cli -p 6380 "$@"; }`+"\n"+script, "\n    ", "\n"))
+		third := awaitPrimary(t, lan, second, second)
+		awaitReplicas(t, lan.machines[third])
+		awaitWork(t, lan, "a planned failover")
+		if got := readText(t, filepath.Join(lan.dir, "leader.tokens")); got != leaders {
+			t.Errorf("the leader's tokens after a planned failover are %q, want %q as before", got, leaders)
+		}
+
+		outside.run(t, fmt.Sprintf("ip link set %[1]s down; kill -9 $(ip netns pids %[1]s)", third))
+		awaitPrimary(t, lan, second, third)
+		awaitWork(t, lan, "a power loss")
+		checkExclusive(t, lan)
+	})
+}
+
+// followSentinelRecipe runs the recipe's blocks, changes the settings and restarts the agents.
+func followSentinelRecipe(t *testing.T, lan *lan) {
+	for _, b := range codeBlocks(t, redisPage) {
+		if b.language != "sh" {
+			continue
+		}
+		for _, name := range machinesOf(b.text) {
+			lan.machines[name].run(t, b.text)
+		}
+		// On the wrong host, or when repeated, a step must not replace a configuration.
+		if output, ok := lan.machines["host-a"].try(t, b.text); ok && strings.Contains(b.text, ".conf") {
+			t.Fatalf("this step succeeds on host-a although its file exists:\n%s%s", b.text, output)
+		}
+	}
+	settings := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(readText(t, redisPage))[1]
+	for _, name := range hostNames {
+		host := lan.machines[name]
+		host.run(t, "sed -i '/^redis:/,$d' /etc/peer/peer.yaml; cat >>/etc/peer/peer.yaml <<'END'\n"+settings+"END")
+		host.run(t, "export REDISCLI_AUTH=$(cat /var/lib/peer/redis.key); kill %1; wait; nohup peer agent >peer.log 2>&1 &")
+		host.await(t, "peer health --ready")
+	}
+	awaitReplicas(t, lan.machines["host-a"])
+	lan.machines["host-b"].await(t, "peer status && peer doctor")
+}
+
+// awaitReplicas waits until the primary on host has two replicas, which all Sentinels know.
+func awaitReplicas(t *testing.T, host *machine) {
+	t.Helper()
+	host.await(t, `[ "$(redis-cli -p 6380 INFO replication | grep -c state=online)" = 2 ]`)
+	for _, name := range hostNames {
+		host.await(t, "redis-cli -h "+name+" -p 26379 INFO sentinel | grep -q 'status=ok.*slaves=2,sentinels=3'")
+	}
+}
+
+// awaitPrimary waits until the Sentinel on asked names a primary other than old, and returns its host.
+func awaitPrimary(t *testing.T, lan *lan, asked, old string) string {
+	t.Helper()
+	const hostNumber = "$(redis-cli -p 26379 SENTINEL GET-MASTER-ADDR-BY-NAME mymaster | sed -n 's/^10.0.0.//p')"
+	host := lan.machines[asked]
+	host.await(t, fmt.Sprintf("[ %s != %d ]", hostNumber, slices.Index(hostNames, old)+1))
+	return hostNames[host.run(t, "echo "+hostNumber)[0]-'1']
+}
+
+// awaitWork waits until a new lock has been granted, and all workers and the job have run since.
+func awaitWork(t *testing.T, lan *lan, after string) {
+	t.Helper()
+	outside := lan.machines[workstation]
+	began := time.Now()
+	outside.run(t, "rm -f ../job.alive")
+	outside.awaitFor(t, time.Minute+jobPeriod*time.Second, "test -e ../job.alive")
+	outside.run(t, "rm -f ../*.alive")
+	for _, name := range workers {
+		outside.await(t, "test -e ../"+name+".alive")
+	}
+	fmt.Printf("all work runs %v after %s\n", time.Since(began).Round(time.Second), after)
+}
+
+// checkExclusive asserts that no workers have overlapped, that tokens rose, and that no job ran twice.
+func checkExclusive(t *testing.T, lan *lan) {
+	if overlaps, err := os.ReadFile(filepath.Join(lan.dir, "overlaps")); err == nil {
+		t.Errorf("these workers started beside their predecessors:\n%s", overlaps)
+	}
+	for _, name := range workers {
+		tokens := strings.Fields(readText(t, filepath.Join(lan.dir, name+".tokens")))
+		fmt.Printf("%s had %d holders\n", name, len(tokens))
+		if !slices.IsSorted(tokens) {
+			t.Errorf("the tokens of %s are %v, want them to rise", name, tokens)
+		}
+	}
+	periods := strings.Fields(readText(t, filepath.Join(lan.dir, "job.runs")))
+	fmt.Printf("the job ran in the periods %v\n", periods)
+	if distinct := slices.Compact(slices.Sorted(slices.Values(periods))); len(distinct) != len(periods) {
+		t.Errorf("the job ran in the periods %v, want each at most once", periods)
+	}
+}
