@@ -1,0 +1,61 @@
+//go:build linux
+
+// Command failover measures locks that are meant to survive the loss of one of three servers: what a
+// free lock costs, and what happens to a leader when the host of the primary fails.
+//
+//	failover [-n ROUNDS] [-only cost|faults]
+//
+// cost.go and faults.go describe the two tables. The command runs in network and PID namespaces of its
+// own, so it needs root, ip and unshare. peer, redis-server, redis-cli and consul must be on the PATH.
+package main
+
+import (
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"slices"
+	"syscall"
+)
+
+func main() {
+	rounds := flag.Int("n", 3, "rounds; a cell is their median")
+	only := flag.String("only", "", "print only this `table`: cost or faults")
+	flag.Parse()
+	if *rounds < 1 || !slices.Contains([]string{"", "cost", "faults"}, *only) {
+		log.Fatal("want -n of at least 1, and -only cost or -only faults")
+	}
+	if os.Getpid() != 1 {
+		log.Fatal(enterNamespaces())
+	}
+	err := shell("mount -t tmpfs none /run; ip link set lo up")
+	if err == nil && *only != "faults" {
+		err = compareCosts(context.Background(), *rounds)
+	}
+	if err == nil && *only != "cost" {
+		err = compareFaults(*rounds)
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+// enterNamespaces runs this program again as process 1 of new namespaces, so that all servers end with
+// it. It returns only an error.
+func enterNamespaces() error {
+	unshare, err := exec.LookPath("unshare")
+	if err != nil {
+		return err
+	}
+	args := append([]string{"unshare", "--net", "--pid", "--mount-proc", "--fork", "--kill-child"}, os.Args...)
+	return syscall.Exec(unshare, args, os.Environ())
+}
+
+// cell returns the median of values with their range, each printed with format.
+func cell[T cmp.Ordered](format string, values []T) string {
+	sorted := slices.Sorted(slices.Values(values))
+	return fmt.Sprintf(format+" ("+format+".."+format+")", sorted[len(sorted)/2], sorted[0], sorted[len(sorted)-1])
+}

@@ -1,0 +1,95 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+)
+
+// redisServer starts a Redis that keeps its data only in memory.
+const redisServer = `exec redis-server --protected-mode no --save "" --repl-diskless-sync-delay 0`
+
+// startReplicated starts a primary on host 0 and its replicas on the others, at port 6379.
+func (s *site) startReplicated() {
+	s.start(0, redisServer)
+	for host := 1; host < hostCount; host++ {
+		s.start(host, redisServer+" --replicaof "+s.ip(0)+" 6379")
+	}
+	s.awaitScript(fmt.Sprintf(`[ "$(redis-cli -h %s INFO replication | grep -c state=online)" = 2 ]`, s.ip(0)))
+}
+
+// startSentinels starts a Sentinel on each host, with the timeouts of the manual's recipe. It returns
+// peer's URL for them.
+func (s *site) startSentinels() (url string) {
+	config := fmt.Sprintf(`protected-mode no
+		sentinel monitor main %s 6379 2
+		sentinel down-after-milliseconds main 5000
+		sentinel failover-timeout main 10000`, s.ip(0))
+	var hosts []string
+	for host := range hostCount {
+		s.start(host, "echo '"+config+"' >sentinel.conf; exec redis-server sentinel.conf --sentinel")
+		hosts = append(hosts, s.ip(host))
+	}
+	for _, ip := range hosts {
+		s.awaitScript("redis-cli -h " + ip + " -p 26379 INFO sentinel | grep -q slaves=2,sentinels=3")
+	}
+	return "redis+sentinel://" + strings.Join(hosts, ",") + "/main"
+}
+
+// startIndependent starts a Redis without replicas on each host, and returns their addresses.
+func (s *site) startIndependent() (addrs []string) {
+	for host := range hostCount {
+		s.start(host, redisServer+" --port 6380")
+		s.awaitScript("redis-cli -h " + s.ip(host) + " -p 6380 PING")
+		addrs = append(addrs, s.ip(host)+":6380")
+	}
+	return addrs
+}
+
+// startConsul starts a Consul server on each host, with the default timing. It returns the host of
+// their Raft leader.
+func (s *site) startConsul() (leader int) {
+	for host := range hostCount {
+		s.start(host, fmt.Sprintf("exec consul agent -server -bootstrap-expect 3 -node %s -bind %s -client 0.0.0.0 -data-dir consul "+
+			"-retry-join %s -retry-interval 1s -hcl 'disable_update_check = true'", s.name(host), s.ip(host), s.ip(0)))
+	}
+	for host := range hostCount {
+		s.awaitScript("consul lock -http-addr " + s.ip(host) + ":8500 ready true")
+	}
+	s.await("Consul's leader", func() bool {
+		address, _ := callConsul(http.MethodGet, s.consulURL(0)+"/status/leader", "")
+		for leader = range hostCount {
+			if strings.Contains(address, s.ip(leader)+":") {
+				return true
+			}
+		}
+		return false
+	})
+	return leader
+}
+
+func (s *site) consulURL(host int) string { return "http://" + s.ip(host) + ":8500/v1" }
+
+// consulClient keeps a connection for each goroutine, and uses no proxy.
+var consulClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: goroutines}}
+
+// callConsul sends a request to Consul's HTTP API, and returns the body of the response.
+func callConsul(method, url, body string) (string, error) {
+	req, err := http.NewRequest(method, url, strings.NewReader(body))
+	if err != nil {
+		return "", err
+	}
+	resp, err := consulClient.Do(req)
+	if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	reply, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = fmt.Errorf("%s: %s: %s", url, resp.Status, reply)
+	}
+	return strings.TrimSpace(string(reply)), err
+}
