@@ -36,7 +36,10 @@ const maxScanners = 3
 // candidate stop, nor tell an outage from a fault of its own host.
 const candidateMemory = 90 * time.Second
 
-var errRedisDown = errors.New("this agent cannot use Redis")
+var (
+	errRedisDown   = errors.New("this agent cannot use Redis")
+	errRedisPaused = errors.New("locks are paused, because Redis has a new primary")
+)
 
 // A redisView is what Redis shows of elections and jobs. Its zero value shows nothing.
 type redisView struct {
@@ -51,7 +54,13 @@ func (lk *locking) readRedisView(scanWait time.Duration, scanners int) (v redisV
 	if lk.client == nil {
 		return v
 	}
-	if lk.stats().LastError != nil {
+	st := lk.stats()
+	switch {
+	case isPause(st.LastError): // Redis does not list the candidates that it refuses, so keep the last read
+		v = redisView{lk.expected.WithoutRedis(), election.ScanResult{Err: errRedisPaused}}
+		v.expected.Majority = lk.majorityState(st)
+		return v
+	case st.LastError != nil:
 		return redisView{lk.expected.WithoutRedis(), election.ScanResult{Err: errRedisDown}}
 	}
 	var reading sync.WaitGroup
@@ -59,6 +68,7 @@ func (lk *locking) readRedisView(scanWait time.Duration, scanners int) (v redisV
 		reading.Go(func() { v.scanned = lk.finder.Find(scanWait, scanners) })
 	}
 	v.expected = lk.expected.Snapshot()
+	v.expected.Majority = lk.majorityState(st)
 	reading.Wait()
 	return v
 }

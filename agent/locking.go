@@ -15,7 +15,9 @@ import (
 	"github.com/peerhq/peer/agent/internal/feed"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/agent/internal/leases"
+	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/describe"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/scanning"
 	"github.com/peerhq/peer/lockclient"
@@ -164,6 +166,30 @@ func (lk *locking) stats() lockclient.Stats {
 	return st
 }
 
+// isPause reports whether err, the last error of the lock client, is only the wait for a new primary.
+func isPause(err error) bool {
+	u, ok := errors.AsType[*lockclient.UnavailableError](err)
+	return ok && u.Cause == lockclient.CauseNewPrimary
+}
+
+// majorityState describes Redis under redis.majority_of. It is zero during an outage, when the term in
+// st may be out of date.
+func (lk *locking) majorityState(st lockclient.Stats) majority.State {
+	if !st.Up && !isPause(st.LastError) {
+		return majority.State{}
+	}
+	return majority.StateOf(lk.cfg.Redis.MajorityOf, st.Term)
+}
+
+// pauseLeft returns how much longer locks with the default time to live are paused, or 0 if st shows
+// no pause.
+func (lk *locking) pauseLeft(st lockclient.Stats) time.Duration {
+	if !isPause(st.LastError) {
+		return 0
+	}
+	return max(lk.majorityState(st).PauseLeft(lockclient.DefaultTTL), time.Millisecond)
+}
+
 // checkRedis returns the readiness check for Redis. Unless required is true, a failure is
 // only a warning.
 func (lk *locking) checkRedis(required bool) api.Check {
@@ -175,13 +201,24 @@ func (lk *locking) checkRedis(required bool) api.Check {
 		return api.Check{Name: "redis", Status: api.CheckPass, Text: "Redis is reachable at " + st.Addr}
 	}
 	c := api.Check{Name: "redis", Status: api.CheckWarn, Text: "locks do not work: Redis " + st.Addr + " has not responded yet"}
-	if st.LastError != nil {
+	switch left := lk.pauseLeft(st); {
+	case left > 0:
+		c.Text = "locks are paused for another " + describe.Remaining(left) + ", because Redis has a new primary"
+	case st.LastError != nil:
 		c.Text = "locks do not work: " + text.OneLine(st.LastError)
 	}
 	if required {
 		c.Status = api.CheckFail
 	}
 	return c
+}
+
+// warnings returns the warnings about redis.majority_of.
+func (lk *locking) warnings() []api.Warning {
+	if lk.client == nil {
+		return nil
+	}
+	return lk.majorityState(lk.stats()).Warnings()
 }
 
 // status returns the state of the locks and of Redis.
@@ -192,6 +229,7 @@ func (lk *locking) status() api.StatusLocks {
 	st := lk.stats()
 	out := api.StatusLocks{Held: st.Held, Waiting: st.Waiting, Backend: api.LockBackend{
 		Kind: api.BackendRedis, Addr: st.Addr, Keyspace: lk.cfg.locks().Keyspace(), Up: st.Up, LatencyMS: text.Millis(st.Latency),
+		MajorityOf: lk.cfg.Redis.MajorityOf, PausedMS: lk.pauseLeft(st).Milliseconds(),
 	}}
 	if lk.cfg.Mode == api.ModeDev {
 		out.Backend.Kind = api.BackendEmbedded

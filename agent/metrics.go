@@ -74,6 +74,7 @@ var (
 	descReloadAt   = desc("config_last_reload_success_timestamp_seconds", "Unix time at which the current settings were loaded.")
 	descReady      = desc("ready", "1 if this agent is ready.")
 	descRedis      = desc("redis_up", "1 if Redis is reachable and can grant locks.")
+	descPaused     = desc("redis_paused", "1 if a new Redis primary is pausing locks with the default time to live.")
 	descLatency    = desc("redis_latency_seconds", "Round-trip time of the last ping to Redis.")
 	descHeld       = desc("locks_held", "Locks that this agent holds.")
 	descWaiting    = desc("locks_waiting", "Requests through this agent that are waiting for a lock.")
@@ -139,7 +140,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descUnowned, float64(unowned), s.Cluster.Label)
 	stalled := 0
 	for _, e := range s.Elections.Stalled {
-		stalled += len(e.Shards)
+		if !e.Paused {
+			stalled += len(e.Shards)
+		}
 	}
 	gauge(descShardsStalled, float64(stalled), s.Cluster.Label)
 	for _, p := range s.Expected.Problems {
@@ -169,6 +172,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	st := c.locks.stats()
 	gauge(descRedis, oneIf(st.Up))
+	if c.cfg.Redis.MajorityOf > 0 {
+		gauge(descPaused, oneIf(isPause(st.LastError)))
+	}
 	gauge(descLatency, st.Latency.Seconds())
 	gauge(descHeld, float64(st.Held))
 	gauge(descWaiting, float64(st.Waiting))

@@ -124,7 +124,7 @@ func (mon *monitor) buildStatus(inRedis redisView) api.Status {
 	}
 	if mon.membership.requireJoined() == nil { // until it has joined, the agent knows no remote services
 		mon.fillRotation(&s)
-		s.Elections = mon.elections.Status(inRedis.knownElections(), v)
+		s.Elections = mon.elections.Status(inRedis.knownElections(), v, inRedis.expected)
 	}
 	s.Locks.Host = inRedis.hostLocks(mon.cfg.Name)
 	s.Expected = inRedis.expected.Status(s.Elections.Stalled)
@@ -217,6 +217,7 @@ func (mon *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 			})
 		}
 	}
+	out = append(out, mon.locks.warnings()...)
 	out = append(out, mon.doctor.Warnings()...)
 	out = append(out, nameCaseWarnings(v)...)
 	out = append(out, mon.dns.warnings()...)

@@ -41,6 +41,9 @@ type StalledElection struct {
 	Shards     []int              `json:"shards"` // the stalled shards; a leader is shard 0
 	ForMS      int64              `json:"for_ms"` // how long this agent has seen the stall
 	Candidates []StalledCandidate `json:"candidates"`
+	// Paused is set if the election may only be waiting for a new Redis primary (redis.majority_of).
+	// It then counts neither as a problem in StatusExpected nor as stalled in the metrics.
+	Paused bool `json:"paused,omitempty"`
 }
 
 // StalledCandidate says why the candidate of a host does not do the work.
@@ -214,6 +217,11 @@ type LockBackend struct {
 	Up        bool        `json:"up"`
 	LatencyMS *float64    `json:"latency_ms"` // null until measured
 	LastError string      `json:"last_error"`
+	// MajorityOf is the agent's redis.majority_of.
+	MajorityOf int `json:"majority_of,omitempty"`
+	// PausedMS is how much longer a new primary pauses locks with the default time to live. Up is
+	// false until then.
+	PausedMS int64 `json:"paused_ms,omitempty"`
 }
 
 // BackendKind is the kind of a LockBackend.

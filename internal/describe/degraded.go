@@ -2,9 +2,11 @@ package describe
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // Degraded says how much of a partly broken service still receives traffic.
@@ -23,6 +25,9 @@ func Caveats(s api.Status) string {
 		parts = append(parts, count(n, "service")+" is degraded")
 	case n > 1:
 		parts = append(parts, count(n, "service")+" are degraded")
+	}
+	if slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == warning.RedisNewPrimary }) {
+		parts = append(parts, "locks with a long time to live are still paused")
 	}
 	return strings.Join(parts, " and ")
 }

@@ -29,4 +29,7 @@ func AsOf(ageMS int64) string {
 	return ", as of " + age(ageMS) + " ago"
 }
 
+// Remaining formats the rest of a wait. It rounds up, so that a wait never has 0s left.
+func Remaining(d time.Duration) string { return (d + time.Second - 1).Truncate(time.Second).String() }
+
 func age(ms int64) string { return (time.Duration(ms) * time.Millisecond).Round(time.Second).String() }

@@ -23,12 +23,15 @@ const (
 	KeyFile            = "key_file"            // The gossip keys have changed, but the key file could not be updated.
 	LimitReached       = "limit_reached"       // Clients have recently reached one of the agent's limits.
 	LogDropped         = "log_dropped"         // Log lines were dropped, because their reader is too slow or has exited.
+	MajorityDiffers    = "majority_differs"    // Members have different values of redis.majority_of.
+	MajorityTooLow     = "majority_too_low"    // Redis has more servers than redis.majority_of.
 	NameCase           = "name_case"           // Two members' names differ only in case, which DNS ignores.
 	NoConnection       = "no_connection"       // A member cannot reach a neighbour that the others keep in rotation.
 	NotHeard           = "not_heard"           // This member receives its neighbours' heartbeats, but most do not receive its own.
 	OutOfRotation      = "out_of_rotation"     // This member keeps dropping out of rotation, and must wait to return.
 	PacketsLost        = "packets_lost"        // Most heartbeats between this member and its neighbours are lost or late.
 	RedisDiffers       = "redis_differs"       // Members keep their locks in different places, so two can hold the same lock.
+	RedisNewPrimary    = "redis_new_primary"   // Redis has a new primary, so each lock is paused for its time to live.
 	ReloadRefused      = "reload_refused"      // The last reload failed, so the agent still uses its old settings.
 	SeedsRefuseKey     = "seeds_refuse_key"    // Half or more of the seeds refuse the gossip key; there may be two clusters.
 	ServiceCase        = "service_case"        // Two services' names differ only in case, so DNS finds only one.
@@ -85,7 +88,7 @@ const (
 	RedisReadOnly       = "redis_read_only"        // Redis is a replica, or a primary with too few replicas.
 	RedisRefused        = "redis_refused"          // Nothing listens at the Redis address.
 	RedisReplicaLag     = "redis_replica_lag"      // A replica is so far behind that a failover would lose locks.
-	RedisReplication    = "redis_replication"      // Fewer replicas respond than redis.wait_replicas requires.
+	RedisReplication    = "redis_replication"      // Too few replicas respond for redis.wait_replicas, or none is spare.
 	RedisSlow           = "redis_slow"             // A round trip to Redis takes too long.
 	RedisThere          = "redis_there"            // Another member's agent cannot reach Redis.
 	RedisTimeout        = "redis_timeout"          // Redis did not respond in time.

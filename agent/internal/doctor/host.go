@@ -19,6 +19,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/diskqueue"
+	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/sandbox"
@@ -203,23 +204,25 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 		d.addFinding("redis", warning.RedisNearlyFull, "Redis uses over 80 % of its maxmemory, and cannot grant locks once it is full. "+keys, fix)
 	}
 	for _, r := range s.Replicas {
-		if r.Lag > maxReplicaLag {
+		if r.Lag > maxReplicaLag && c.MajorityOf == 0 { // otherwise a failover is safe, and checkMajority counts the replicas
 			d.addFinding("redis", warning.RedisReplicaLag,
 				fmt.Sprintf("its replica %s is %s behind: a failover would lose recent locks, so two processes could hold the same lock",
 					r.Addr, text.ShortDuration(r.Lag)),
 				"check the load of that replica, and its connection to the primary")
 		}
 	}
-	d.addNote("redis", "locks at %s work; a round trip takes %v", s.Addr, s.RoundTrip.Round(10*time.Microsecond))
+	state := "work"
+	if majority.StateOf(c.MajorityOf, s.Term).PauseLeft(lockclient.DefaultTTL) > 0 {
+		state = "will work after a pause"
+	}
+	d.addNote("redis", "locks at %s %s; a round trip takes %v", s.Addr, state, s.RoundTrip.Round(10*time.Microsecond))
 	if len(s.Facts) == 0 {
 		d.addNote("redis", "eviction and replication are not checked: the Redis user is not allowed to run INFO (add +info to its ACL)")
 	}
-	if s.Facts["aof_enabled"] == "0" && c.QuietAfterStart == 0 {
-		d.addNote("redis",
-			"the append-only file is off, so two processes may hold the same lock after Redis crashes: turn it on as `peer help redis` describes, or set redis.quiet_after_start")
-	}
-	if n := s.Facts["connected_slaves"]; n != "" && n != "0" && c.WaitReplicas == 0 {
-		d.addNote("redis", "it has %s replicas: a failover may lose a lock that was granted a moment before; see `peer help redis`", n)
+	if c.MajorityOf > 0 {
+		d.checkMajority(c.MajorityOf, s)
+	} else {
+		d.noteDataLoss(c, s)
 	}
 }
 

@@ -66,6 +66,7 @@ type lockComparison struct {
 	resolved   bool // the member shares the locks or has no Redis; no more probes
 	mismatches int  // a single mismatch may come from a failover, so two are needed
 	warning    api.Warning
+	majority   []api.Warning // the warning about its redis.majority_of, if any; a change needs a restart
 	backoff    time.Duration
 	nextCheck  time.Time
 }
@@ -98,14 +99,20 @@ func (dr *Doctor) watchSplits(ctx context.Context) {
 		if len(due) > 0 {
 			results, marks := dr.probeMembers(ctx, due)
 			for _, r := range results {
-				comparisons[r.Member.Instance].update(r, marks, dr.cfg.Name, dr.keyspace)
+				c := comparisons[r.Member.Instance]
+				c.update(r, marks, dr.cfg.Name, dr.keyspace)
+				if w, differs := dr.compareMajority(r.Member.Name, r); differs {
+					c.majority = []api.Warning{w}
+				}
 			}
 		}
 		var warnings []api.Warning
 		for _, m := range members {
-			if c := comparisons[m.Instance]; !c.resolved && c.mismatches > 1 {
+			c := comparisons[m.Instance]
+			if !c.resolved && c.mismatches > 1 {
 				warnings = append(warnings, c.warning)
 			}
+			warnings = append(warnings, c.majority...)
 		}
 		dr.splitWarnings.Store(&warnings)
 	}
@@ -127,7 +134,8 @@ func (c *lockComparison) update(r cluster.Reach, marks markRange, self, keyspace
 	c.backoff = min(2*c.backoff, maxSplitCheckInterval)
 }
 
-// Warnings returns a warning for each member that was found not to share this agent's locks.
+// Warnings returns a warning for each member that was found not to share this agent's locks, or its
+// redis.majority_of.
 func (dr *Doctor) Warnings() []api.Warning {
 	return *cmp.Or(dr.splitWarnings.Load(), new([]api.Warning))
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/expected"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/retry"
@@ -23,9 +24,9 @@ const observeInterval = time.Second
 // without a working owner for longer than a handover takes. It does not use Redis. It
 // is safe for concurrent use.
 type Monitor struct {
-	status atomic.Pointer[api.StatusElections]
-	stop   context.CancelFunc
-	done   chan struct{}
+	stalled atomic.Pointer[[]stalledElection]
+	stop    context.CancelFunc
+	done    chan struct{}
 
 	// Only the Monitor's goroutine uses these fields.
 	index     uint64 // the index of the view that elections was built from
@@ -46,7 +47,7 @@ type watchedElection struct {
 func StartMonitor(r *Resolver, changed func(ctx context.Context, index uint64) error) *Monitor {
 	ctx, stop := context.WithCancel(context.Background())
 	m := &Monitor{stop: stop, done: make(chan struct{})}
-	m.status.Store(&api.StatusElections{})
+	m.stalled.Store(new([]stalledElection))
 	go func() {
 		defer close(m.done)
 		for retry.Sleep(ctx, observeInterval) {
@@ -67,9 +68,13 @@ func (m *Monitor) Stop() {
 }
 
 // Status counts the elections and lists the stalled ones. It covers the elections that gossip
-// announces in v, and those in found, which exist only as locks in Redis.
-func (m *Monitor) Status(found []RedisOnly, v *cluster.View) api.StatusElections {
-	out := api.StatusElections{Stalled: slices.Clone(m.status.Load().Stalled)}
+// announces in v, and those in found, which exist only as locks in Redis. inRedis shows which of
+// them may be paused.
+func (m *Monitor) Status(found []RedisOnly, v *cluster.View, inRedis expected.Snapshot) api.StatusElections {
+	var out api.StatusElections
+	for _, e := range *m.stalled.Load() {
+		out.Stalled = append(out.Stalled, e.report(inRedis))
+	}
 	announced := candidatesByElection(v)
 	out.Known = len(announced)
 	for _, p := range found {
@@ -79,7 +84,7 @@ func (m *Monitor) Status(found []RedisOnly, v *cluster.View) api.StatusElections
 		out.Known++
 		if since := stall.DetectWithoutAgent(p.ReadAt, p.LeaderLock, p.CandidatesLock); !since.IsZero() {
 			w := watchedElection{set: p.ShardSet()}
-			out.Stalled = append(out.Stalled, w.describeStall(stall.Stall{Shards: []int{0}, Since: since}, p.ReadAt))
+			out.Stalled = append(out.Stalled, w.describeStall(stall.Stall{Shards: []int{0}, Since: since}, p.ReadAt).StalledElection)
 		}
 	}
 	slices.SortFunc(out.Stalled, func(a, b api.StalledElection) int { return cmp.Compare(a.Name, b.Name) })
@@ -126,13 +131,13 @@ func unhealthyShards(candidates []memberCandidate) map[int]bool {
 
 // detectStalls checks each election for a stall, and publishes the result for Status.
 func (m *Monitor) detectStalls(now time.Time) {
-	var status api.StatusElections
+	var stalled []stalledElection
 	for _, w := range m.elections {
 		if s := w.detector.Observe(now, w.shardCount, w.candidates, w.unhealthy); len(s.Shards) > 0 && !w.mayHoldSlots() {
-			status.Stalled = append(status.Stalled, w.describeStall(s, now))
+			stalled = append(stalled, w.describeStall(s, now))
 		}
 	}
-	m.status.Store(&status)
+	m.stalled.Store(&stalled)
 }
 
 // mayHoldSlots reports whether the election may have a leader that gossip does not show, so that
@@ -143,25 +148,31 @@ func (w *watchedElection) mayHoldSlots() bool {
 	return w.shardCount == 0 && w.set.Service == "" && slices.ContainsFunc(w.candidates, func(c api.Candidate) bool { return c.State == nil })
 }
 
-func (w *watchedElection) describeStall(s stall.Stall, now time.Time) api.StalledElection {
+func (w *watchedElection) describeStall(s stall.Stall, now time.Time) stalledElection {
 	out := api.StalledElection{Name: w.set.Name, Shards: s.Shards, ForMS: now.Sub(s.Since).Milliseconds(), Candidates: []api.StalledCandidate{}}
 	out.Text = w.set.Name + " has no leader that works"
 	if w.shardCount > 0 {
 		out.Text = fmt.Sprintf("%s has no owner that works for %d of %d shards", w.set.Name, len(s.Shards), w.shardCount)
 	}
+	ableHosts := map[string]bool{}
 	for _, h := range w.set.Hosts {
-		out.Candidates = append(out.Candidates, w.stalledCandidate(h, s.Shards))
+		candidate, able := w.stalledCandidate(h, s.Shards)
+		out.Candidates = append(out.Candidates, candidate)
+		if able {
+			ableHosts[h.Node] = true
+		}
 	}
 	for _, c := range w.set.Conflicts {
 		out.Candidates = append(out.Candidates, api.StalledCandidate{
 			Node: c.Node, Reason: fmt.Sprintf("the candidate is configured for %d shards", max(c.Shards, 1)),
 		})
 	}
-	return out
+	return stalledElection{out, ableHosts}
 }
 
-// stalledCandidate explains why the candidates of host h do not run the stalled shards.
-func (w *watchedElection) stalledCandidate(h api.ShardHost, stalled []int) api.StalledCandidate {
+// stalledCandidate explains why the candidates of host h do not run the stalled shards. able is true if
+// they have no fault.
+func (w *watchedElection) stalledCandidate(h api.ShardHost, stalled []int) (out api.StalledCandidate, able bool) {
 	failing := map[int]bool{}
 	for _, c := range w.candidates {
 		if c.Node == h.Node && c.State != nil {
@@ -182,7 +193,7 @@ func (w *watchedElection) stalledCandidate(h api.ShardHost, stalled []int) api.S
 			owned = append(owned, name)
 		}
 	}
-	out := api.StalledCandidate{Node: h.Node}
+	out.Node = h.Node
 	switch {
 	case h.State != api.StateAlive:
 		out.Reason = "the agent's state is " + string(h.State)
@@ -191,14 +202,17 @@ func (w *watchedElection) stalledCandidate(h api.ShardHost, stalled []int) api.S
 	case h.Ineligible != "":
 		out.Reason = cmp.Or(h.Reason, string(h.Ineligible))
 		out.Ineligible = h.Ineligible
+		able = h.Ineligible == api.IneligibleDrained // it leads if no other can
 	case len(fails) > 0:
 		out.Reason = w.describeWorkers(fails) + " keeps failing"
 	case len(owned) > 0:
 		out.Reason = "it has only just started " + w.describeWorkers(owned)
+		able = true
 	default:
 		out.Reason = "the candidate reports no problem but has not acquired the lock"
+		able = true
 	}
-	return out
+	return out, able
 }
 
 // describeWorkers names the workers of shards in a message. A worker is the process that a

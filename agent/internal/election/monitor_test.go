@@ -18,7 +18,7 @@ func TestMissingRedisIsReportedOnlyForLiveCandidates(t *testing.T) {
 		"the member has failed":   {api.ShardHost{State: api.StateFailed, Ineligible: api.IneligibleNoRedis}, false},
 	} {
 		w := watchedElection{set: api.ShardSet{Hosts: []api.ShardHost{tt.host}}}
-		if got := LacksRedis(w.describeStall(stall.Stall{}, time.Time{})); got != tt.want {
+		if got := LacksRedis(w.describeStall(stall.Stall{}, time.Time{}).StalledElection); got != tt.want {
 			t.Errorf("%s: LacksRedis = %v, want %v", name, got, tt.want)
 		}
 	}

@@ -52,12 +52,7 @@ func (n Name) withoutCandidates(now time.Time) string {
 	if len(n.Lock.Holds()) > 0 || len(n.Lock.Waiters) > 0 || len(n.Roster.Holds()) > 0 {
 		return ""
 	}
-	last := n.Runs[0][0]
-	for _, runs := range n.Runs {
-		if lastSeen(runs[0]).After(lastSeen(last)) {
-			last = runs[0]
-		}
-	}
+	last := n.lastRun()
 	// A command that ends because peer was stopped has a reason, and has not finished its work. A
 	// leader that has finished, and later cannot be started, records nothing and is missed.
 	finished := n.Kind == lockclient.KindLeader && succeeded(last) && last.Reason == ""
@@ -65,6 +60,17 @@ func (n Name) withoutCandidates(now time.Time) string {
 		return ""
 	}
 	return fmt.Sprintf("the election %s has no candidate; its last run %s", n.Name, describeEnd(last, now))
+}
+
+// lastRun returns the run that was seen last, under any lock of n.
+func (n Name) lastRun() lockclient.Run {
+	last := n.Runs[0][0]
+	for _, runs := range n.Runs {
+		if lastSeen(runs[0]).After(lastSeen(last)) {
+			last = runs[0]
+		}
+	}
+	return last
 }
 
 const (

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/internal/elector"
 	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/internal/lockinfo"
@@ -38,6 +39,8 @@ type Snapshot struct {
 	Full  bool      // the history has no room for the summary of a further election or periodic job
 	// Unknown is set if the present state cannot be read. Nothing in Names then shows that work runs.
 	Unknown *api.Unknown
+	// Majority describes the primary under redis.majority_of. Read leaves it to the caller.
+	Majority majority.State
 
 	// overdueHolders has the process of each overdue job that is still running, by the job's name.
 	overdueHolders map[string]lockclient.Holder
@@ -187,16 +190,18 @@ func (s *Snapshot) readLocks(ctx context.Context, c *lockclient.Client) error {
 }
 
 // Status returns the problems of the expected names. An election in stalled has that problem, also
-// if it has no history.
+// if it has no history. Work that may only be waiting for a new Redis primary has none.
 func (s Snapshot) Status(stalled []api.StalledElection) api.StatusExpected {
 	out := api.StatusExpected{Known: len(s.Names), Unknown: s.Unknown}
 	isStalled := map[string]bool{}
 	for _, e := range stalled {
 		isStalled[e.Name] = true
-		out.Problems = append(out.Problems, api.ExpectedName{Name: e.Name, Problem: api.RunStalled, Text: e.Text})
+		if !e.Paused {
+			out.Problems = append(out.Problems, api.ExpectedName{Name: e.Name, Problem: api.RunStalled, Text: e.Text})
+		}
 	}
 	for _, n := range s.Names {
-		if problem, text := n.judge(s.At); problem != "" && !isStalled[n.Name] {
+		if problem, text := n.judge(s.At); problem != "" && !isStalled[n.Name] && !s.pauseExplains(n, problem) {
 			out.Problems = append(out.Problems, api.ExpectedName{Name: n.Name, Problem: problem, Text: text})
 		}
 	}

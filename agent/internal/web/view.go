@@ -207,7 +207,7 @@ func lockFact(l api.StatusLocks) Fact {
 
 // redisDown reports whether the verdict has an error of Redis. No other part of the page repeats it.
 func redisDown(st api.Status) bool {
-	return st.Expected.Unknown != nil && st.Locks.Backend.LastError != ""
+	return st.Expected.Unknown != nil && st.Locks.Backend.LastError != "" && st.Locks.Backend.PausedMS == 0
 }
 
 func redisFact(b api.LockBackend) Fact {
@@ -216,6 +216,9 @@ func redisFact(b api.LockBackend) Fact {
 	case b.Kind == api.BackendNone:
 		f.Value = "not set up"
 		f.Note = "set redis.url to use locks"
+	case b.PausedMS > 0:
+		f.Value = "paused for " + describe.Remaining(time.Duration(b.PausedMS)*time.Millisecond)
+		f.Tone = "bad"
 	case !b.Up:
 		f.Value = "down"
 		f.Tone = "bad"

@@ -203,6 +203,7 @@ func TestManualListsTheExportedMetrics(t *testing.T) {
 		c.Redis.URL = "redis://" + r.Addr()
 		c.Consul.Addr = "127.0.0.1:0"
 		c.DNS.Addr = "127.0.0.1:0"
+		c.Redis.MajorityOf = 1
 	})
 	// The agent exports metrics about job runs only after a run has been recorded, so record one.
 	locks, err := lockclient.Start(lockclient.Config{URL: "redis://" + r.Addr()})

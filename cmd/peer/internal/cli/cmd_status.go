@@ -175,14 +175,18 @@ func furtherReasons(v api.Verdict) []string {
 func drawElectionCounts(t *output.Table, s api.Status) {
 	known := s.Elections.Known
 	stalled := len(s.Elections.Stalled)
+	until := "Redis responds"
+	if s.Locks.Backend.PausedMS > 0 {
+		until = "the pause ends"
+	}
 	switch {
 	case known == 0:
 	case s.Expected.Unknown == nil, stalled >= known:
 		t.Add(output.Plain, "elections", fmt.Sprintf("%d known, %d stalled", known, stalled))
 	case stalled == 0:
-		t.Add(output.Warn, "elections", fmt.Sprintf("%d known; cannot check for stalls until Redis responds", known))
+		t.Add(output.Warn, "elections", fmt.Sprintf("%d known; cannot check for stalls until %s", known, until))
 	default:
-		t.Add(output.Warn, "elections", fmt.Sprintf("%d known, %d stalled; cannot check the rest until Redis responds", known, stalled))
+		t.Add(output.Warn, "elections", fmt.Sprintf("%d known, %d stalled; cannot check the rest until %s", known, stalled, until))
 	}
 }
 
@@ -230,6 +234,13 @@ func drawRedisStatus(t *output.Table, l api.StatusLocks, v api.Verdict) {
 		return
 	}
 	held := "; " + describe.HostLocks(l)
+	if b.MajorityOf > 0 {
+		held = fmt.Sprintf("; needs a majority of %d servers%s", b.MajorityOf, held)
+	}
+	if b.PausedMS > 0 { // the verdict says for how long
+		t.Add(output.Warn, "locks", fmt.Sprintf("%s %s has a new primary%s", b.Kind, b.Addr, held))
+		return
+	}
 	if !b.Up {
 		why := ": " + cmp.Or(b.LastError, "not reached yet")
 		if slices.ContainsFunc(v.Reasons, func(r string) bool { return strings.HasSuffix(r, why) }) {

@@ -350,6 +350,8 @@ func (t *topScreen) headline() output.Line {
 		return output.Line{Style: output.Warn, Text: "ok, but " + output.Cell(t.status.Expected.Problems[0].Text)}
 	case len(t.status.Services.Degraded) > 0:
 		return output.Line{Style: output.Warn, Text: "ok, but " + output.Cell(describe.Degraded(t.status.Services.Degraded[0]))}
+	case describe.Caveats(t.status) != "":
+		return output.Line{Style: output.Warn, Text: "ok, but " + describe.Caveats(t.status)}
 	}
 	return output.Line{Style: output.Good, Text: "ok  " + output.Cell(v.Text)}
 }

@@ -1,0 +1,78 @@
+package doctor
+
+import (
+	"slices"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/majority"
+	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// majorityWarningCodes are the status warnings about redis.majority_of. Every member has the same
+// ones, so a diagnosis skips them, and tests Redis and compares the members itself.
+var majorityWarningCodes = []string{warning.RedisNewPrimary, warning.RedisReplication, warning.MajorityTooLow, warning.MajorityDiffers}
+
+// checkMajority reports on a working Redis that is used with redis.majority_of.
+func (d *diagnosis) checkMajority(servers int, s lockclient.Server) {
+	state := majority.StateOf(servers, s.Term)
+	if w, ok := state.PauseWarning(); ok {
+		d.addNote("redis", "%s; %s", w.Text, w.Fix)
+	}
+	if listed := len(s.Replicas); listed >= servers { // a silent replica can still be promoted
+		state.Replicas = listed
+	}
+	if w, ok := state.ServerWarning(); ok {
+		d.addFinding("redis", w.Code, w.Text, w.Fix)
+	}
+	if servers == 2 {
+		d.addNote("redis", "redis.majority_of is 2, so locks stop while either server is down: add a third server, and set it to 3")
+	}
+}
+
+// noteDataLoss says how a working Redis that is used without redis.majority_of can lose locks.
+func (d *diagnosis) noteDataLoss(c lockclient.Config, s lockclient.Server) {
+	if s.Facts["aof_enabled"] == "0" && c.QuietAfterStart == 0 {
+		d.addNote("redis",
+			"the append-only file is off, so two processes may hold the same lock after Redis crashes: turn it on as `peer help redis` describes, or set redis.quiet_after_start")
+	}
+	switch n := s.Facts["connected_slaves"]; {
+	case n == "" || n == "0":
+	case s.Facts["redis_mode"] != "cluster":
+		d.addNote("redis", "it has %s replicas: a failover may let two processes hold the same lock, unless you set redis.majority_of; see `peer help redis`", n)
+	case c.WaitReplicas == 0:
+		d.addNote("redis", "it has %s replicas: a failover may lose a lock that was granted a moment before; see `peer help redis`", n)
+	}
+}
+
+// compareMajority returns a warning if the member that r has probed uses Redis with another value of
+// redis.majority_of than this agent. subject names that member. Releases without the setting count as 0.
+func (dr *Doctor) compareMajority(subject string, r cluster.Reach) (api.Warning, bool) {
+	remote, _ := parseReport(r)
+	theirs := remote.Locks.Backend
+	ours := dr.cfg.Redis.MajorityOf
+	if dr.cfg.Locks == nil || theirs.Kind != api.BackendRedis || theirs.MajorityOf == ours {
+		return api.Warning{}, false
+	}
+	return majority.Mismatch(subject, theirs.MajorityOf, dr.cfg.Name, ours), true
+}
+
+// isPaused reports whether s is not ok because of the wait for a new Redis primary.
+func isPaused(s api.Status) bool {
+	return s.Locks.Backend.PausedMS > 0 || slices.ContainsFunc(s.Elections.Stalled, func(e api.StalledElection) bool { return e.Paused })
+}
+
+// isPausedService reports whether service belongs to an election that waits for a new Redis primary.
+func isPausedService(service string, s api.Status, v *cluster.View) bool {
+	for _, m := range v.Members {
+		for _, c := range m.Candidates {
+			paused := s.Locks.Backend.PausedMS > 0 ||
+				slices.ContainsFunc(s.Elections.Stalled, func(e api.StalledElection) bool { return e.Paused && e.Name == c.Election })
+			if c.Service == service && paused {
+				return true
+			}
+		}
+	}
+	return false
+}

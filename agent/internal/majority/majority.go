@@ -1,0 +1,120 @@
+// Package majority explains redis.majority_of to the operator: which locks a new primary has paused,
+// and whether Redis has the right number of servers. It serves reports only. Package lockclient
+// enforces the rules.
+package majority
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/lockclient"
+)
+
+const (
+	// longTTL is the time to live of `peer job`. Each lock is paused for its own time to live, which
+	// an agent does not know, so reports allow for any up to this one.
+	longTTL = 5 * time.Minute
+	// restartTime is how long work may take to start after its pause: a tick of cron.
+	restartTime = time.Minute
+	// longFailover is the longest time without a primary that counts as a failover. It equals the
+	// --connect-wait of `peer job`, and is four times Sentinel's default timeout.
+	longFailover = 2 * time.Minute
+)
+
+// A State describes a primary that has its majority. The zero value stands for any other Redis.
+type State struct {
+	Servers  int           // the value of redis.majority_of
+	Replicas int           // the replicas that respond
+	Age      time.Duration // the time since this primary's term began
+}
+
+// StateOf returns the present State for a value of redis.majority_of.
+func StateOf(servers int, term lockclient.Term) State {
+	if term.Began.IsZero() {
+		return State{}
+	}
+	return State{Servers: servers, Replicas: term.Replicas, Age: time.Since(term.Began)}
+}
+
+// PauseLeft returns how much longer a lock with this time to live is paused.
+func (s State) PauseLeft(ttl time.Duration) time.Duration {
+	if s.Servers == 0 {
+		return 0
+	}
+	return max(ttl-s.Age, 0)
+}
+
+// MayExplain reports whether work that has been missing for this long may only be waiting for the
+// new primary. A series of failovers therefore cannot excuse it for ever.
+func (s State) MayExplain(missingFor time.Duration) bool {
+	return s.PauseLeft(longTTL+restartTime) > 0 && missingFor < s.Age+longFailover
+}
+
+// PauseWarning says which locks are paused and for how long. It returns false if none is likely to be.
+func (s State) PauseWarning() (api.Warning, bool) {
+	if s.PauseLeft(longTTL) == 0 {
+		return api.Warning{}, false
+	}
+	left := describe.Remaining(s.PauseLeft(longTTL)) + " for peer job"
+	if usual := s.PauseLeft(lockclient.DefaultTTL); usual > 0 {
+		left = describe.Remaining(usual) + " by default, and " + left
+	}
+	return api.Warning{
+		Code: warning.RedisNewPrimary,
+		Text: fmt.Sprintf("Redis began with a new primary %v ago, so each lock is paused until its time to live has passed: another %s",
+			s.Age.Truncate(time.Second), left),
+		Fix: "wait; redis.majority_of does this after a failover, restart or loss of data, and when it is first set",
+	}, true
+}
+
+// ServerWarning reports more servers than the setting allows, or so few that one more loss would stop
+// locks. It returns false if all servers respond.
+func (s State) ServerWarning() (api.Warning, bool) {
+	responding := s.Replicas + 1
+	smallestMajority := s.Servers/2 + 1
+	switch {
+	case s.Servers == 0:
+	case responding > s.Servers:
+		return api.Warning{
+			Code: warning.MajorityTooLow,
+			Text: fmt.Sprintf("Redis has %d servers, but redis.majority_of is %d, so two processes may hold the same lock after a failover",
+				responding, s.Servers),
+			Fix: fmt.Sprintf("set redis.majority_of to %d on every host and restart the agents, or remove the extra replicas", responding),
+		}, true
+	case responding < s.Servers && responding <= smallestMajority:
+		return api.Warning{
+			Code: warning.RedisReplication,
+			Text: fmt.Sprintf("only %d of %d Redis servers respond, so locks will stop if one more is lost", responding, s.Servers),
+			Fix:  "start or reconnect the missing servers; `INFO replication` on the primary lists the connected ones",
+		}, true
+	}
+	return api.Warning{}, false
+}
+
+// Warnings returns the warnings about s.
+func (s State) Warnings() (out []api.Warning) {
+	if w, ok := s.PauseWarning(); ok {
+		out = append(out, w)
+	}
+	if w, ok := s.ServerWarning(); ok {
+		out = append(out, w)
+	}
+	return out
+}
+
+// Mismatch returns the warning that two members have different values. subject names the other member,
+// and self this one.
+func Mismatch(subject string, theirs int, self string, ours int) api.Warning {
+	fix := "set redis.majority_of to the number of Redis servers on every host, and restart the agents"
+	if theirs == 0 || ours == 0 {
+		fix += "; first upgrade any that run v0.13.0 or earlier"
+	}
+	return api.Warning{
+		Code: warning.MajorityDiffers, Fix: fix,
+		Text: fmt.Sprintf("%s has redis.majority_of %d, but %s has %d, so two processes may hold the same lock after a failover",
+			subject, theirs, self, ours),
+	}
+}
