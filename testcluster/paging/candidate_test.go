@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	election = "scheduler"
-	lockTTL  = 15 * time.Second // the default of `peer elect`
+	election   = "scheduler"
+	defaultTTL = 15 * time.Second // the default of `peer elect`
 )
 
 // A candidate stands in for `peer elect --restart --yield-on-drain` through the agent. That command
@@ -23,18 +23,19 @@ const (
 // elector, and sends the same requests to its agent.
 type candidate struct {
 	agent   *api.Client
+	ttl     time.Duration
 	history *recorder.Recorder
 	crashes <-chan struct{} // once it is closed, the leader's command exits with status 1 within two seconds
 }
 
 // startCandidate starts a candidate, and returns a function that stops it gracefully.
-func startCandidate(ctx context.Context, agent *api.Client, crashes <-chan struct{}) (stop func(), err error) {
+func startCandidate(ctx context.Context, agent *api.Client, ttl time.Duration, crashes <-chan struct{}) (stop func(), err error) {
 	id := elector.NewID()
 	campaign, err := agent.Stand(ctx, election, api.Candidacy{ID: id, State: &api.CandidateState{}})
 	if err != nil {
 		return nil, err
 	}
-	c := candidate{agent, recorder.New(), crashes}
+	c := candidate{agent, ttl, recorder.New(), crashes}
 	running, err := elector.Start(ctx, elector.Config{
 		Name: election, ID: id, Announcer: campaign, Locker: c, Publisher: c, Run: c.lead,
 		Retryable: func(error) bool { return true }, DescribeError: error.Error, Notify: func(elector.Note) {},
@@ -81,7 +82,7 @@ func (c candidate) Acquire(ctx context.Context, name, _ string) (elector.Lock, e
 	acquired := make(chan struct{})
 	go func() {
 		defer l.end(lockclient.ErrReleased)
-		for e, err := range c.agent.Hold(l.ctx, name, api.LockOptions{TTL: lockTTL, Resumable: true}) {
+		for e, err := range c.agent.Hold(l.ctx, name, api.LockOptions{TTL: c.ttl, Resumable: true}) {
 			switch {
 			case err != nil:
 				l.end(err)
@@ -103,7 +104,7 @@ func (c candidate) Acquire(ctx context.Context, name, _ string) (elector.Lock, e
 
 // Publish takes one of the election's internal locks, and renews it until it is released or lost.
 func (c candidate) Publish(ctx context.Context, name, _, text string, slots int) (elector.Lock, error) {
-	ttl := elector.EntryTTL(lockTTL)
+	ttl := elector.EntryTTL(c.ttl)
 	lease, err := c.agent.Acquire(ctx, name, api.LockOptions{TTL: ttl, Command: text, Slots: slots, Shared: slots == 0, Resumable: true})
 	if err != nil {
 		return nil, err

@@ -15,6 +15,7 @@ type situation struct {
 	name       string
 	monitoring monitoring
 	ephemeral  bool        // all hosts are ephemeral
+	majority   bool        // Redis has three servers, and the agents have redis.majority_of
 	before     func(*site) // prepares the site before the recording starts; may be nil
 	then       func(*site)
 
@@ -45,7 +46,7 @@ func TestShippedAlertsAndTilesMatchEachSituation(t *testing.T) {
 	slow.LargeSimulation(t)
 	shipped := loadShipped(t)
 	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // the simulated Redis makes much garbage, and the heap is small
-	for _, sit := range slices.Concat(faults, retriedJobs, minorities, customSetups, ordinaryWork) {
+	for _, sit := range slices.Concat(faults, retriedJobs, minorities, failovers, customSetups, ordinaryWork) {
 		t.Run(sit.name, func(t *testing.T) {
 			samples := record(t, sit, shipped.words)
 			t.Parallel() // only now, because virtual time must have the process to itself

@@ -33,18 +33,27 @@ type site struct {
 	prometheus *scraper
 	ephemeral  bool
 	crashes    chan struct{} // close it to make every leader of the election crash
+
+	replication *testredis.Replication // nil without redis.majority_of
+	electionTTL time.Duration
 }
 
 // record plays a situation, and returns the samples of the wanted metrics.
 func record(t *testing.T, sit situation, wanted map[string]bool) recording {
 	prometheus := &scraper{monitoring: sit.monitoring, wanted: wanted}
 	testcluster.Virtual(t, func(w *testcluster.World) {
-		s := &site{World: w, prometheus: prometheus, ephemeral: sit.ephemeral, crashes: make(chan struct{})}
+		s := &site{World: w, prometheus: prometheus, ephemeral: sit.ephemeral, crashes: make(chan struct{}), electionTTL: defaultTTL}
 		s.redis = w.StartRedis().(*testredis.Simulated)
+		if sit.majority {
+			s.replication = s.redis.Replicate(2)
+		}
 		s.a = s.startHost("east", "a")
 		s.b = s.startHost("east", "b", s.a.Addr())
 		s.c = s.startHost("east", "c", s.a.Addr())
 		w.Whole([]*testcluster.Node{s.a.Node, s.b.Node, s.c.Node}, time.Minute)
+		if sit.majority {
+			w.Sleep(jobTTL + time.Minute) // the pause that follows when the setting is first used
+		}
 		if sit.before != nil {
 			sit.before(s)
 		}
@@ -135,7 +144,12 @@ func (s *site) startHost(cluster, name string, join ...string) *host {
 	h := &host{site: s, cluster: cluster, servers: map[string]*http.Server{}}
 	h.Node = s.Start(testcluster.Spec{
 		Name: name, Cluster: cluster, Join: join, Redis: true,
-		Config: func(c *agent.Config) { c.Ephemeral = s.ephemeral },
+		Config: func(c *agent.Config) {
+			c.Ephemeral = s.ephemeral
+			if s.replication != nil {
+				c.Redis.MajorityOf = 3
+			}
+		},
 	})
 	if s.prometheus.discovered {
 		s.must(h.Client().Register(s.Context(), agentJob, api.Registration{Port: agentPort}))
@@ -209,7 +223,7 @@ func (h *host) announce(service string) {
 // campaign starts a candidate of the election.
 func (h *host) campaign() {
 	client, _ := h.connect()
-	stop, err := startCandidate(h.site.Context(), client, h.site.crashes)
+	stop, err := startCandidate(h.site.Context(), client, h.site.electionTTL, h.site.crashes)
 	h.site.must(err)
 	h.stopCandidate = sync.OnceFunc(stop)
 	h.site.Cleanup(h.stopCandidate)
