@@ -77,6 +77,13 @@ func (l *Locator) hasExplicitRedis() bool {
 	return l.Flags["redis"] != nil || byEnv
 }
 
+// InheritsMajority reports whether the user has chosen a Redis in a place that overrides the source of
+// redis.majority_of. The setting still applies, because that may be the same Redis under another address.
+func (l *Locator) InheritsMajority() bool {
+	onlyURLInEnv := l.hasExplicitRedis() && l.Environ.Get("PEER_REDIS_MAJORITY_OF") == ""
+	return l.Flags["redis"] != nil || onlyURLInEnv
+}
+
 // HasExplicitKeyspace reports whether the user has chosen the keyspace (Redis and key prefix) of the locks.
 // The result must not depend on whether an agent answers: otherwise two commands could hold the
 // same lock in two keyspaces.

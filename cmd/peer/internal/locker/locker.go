@@ -96,6 +96,9 @@ type Connector interface {
 	// ConfigErrorHint returns a hint if the agent's address may be wrong because its settings could
 	// not be read, and otherwise "".
 	ConfigErrorHint() string
+	// InheritsMajority reports whether the user has chosen a Redis, and any redis.majority_of comes
+	// from settings that may be meant for another one.
+	InheritsMajority() bool
 }
 
 // ErrAgentAway is the RenewErr of a lock that is waiting for the agent to restart.

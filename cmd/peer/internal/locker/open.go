@@ -15,10 +15,12 @@ import (
 // with errWithoutRedis if that is not nil.
 func Open(ctx context.Context, connector Connector, r Request, errWithoutRedis error) (Locker, error) {
 	noHistory := false
+	inheritsMajority := false
 	client, err := connector.Redis(ctx, func(c *lockclient.Config) {
 		c.TTL = r.TTL
 		c.Command = r.Command
 		noHistory = c.NoHistory
+		inheritsMajority = c.MajorityOf > 0 && connector.InheritsMajority()
 	})
 	switch {
 	case err != nil:
@@ -30,7 +32,7 @@ func Open(ctx context.Context, connector Connector, r Request, errWithoutRedis e
 	}
 	publisher := elector.NewRedis(client)
 	publisher.SetLockTTL(r.TTL)
-	return redisLocker{client, publisher, recorder.New(), noHistory}, nil
+	return redisLocker{client, publisher, recorder.New(), noHistory, inheritsMajority}, nil
 }
 
 // TieOf returns the Tie of held.

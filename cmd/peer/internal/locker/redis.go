@@ -4,6 +4,7 @@ package locker
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -24,6 +25,22 @@ type redisLocker struct {
 	publisher *elector.Redis
 	history   *recorder.Recorder
 	noHistory bool
+	// inheritsMajority is set if redis.majority_of may be meant for another Redis.
+	inheritsMajority bool
+}
+
+// explain adds a second fix to err if an inherited redis.majority_of may have caused it.
+func (l redisLocker) explain(err error) error {
+	u, ok := errors.AsType[*lockclient.UnavailableError](err)
+	if !ok || !l.inheritsMajority {
+		return err
+	}
+	if !errors.Is(err, lockclient.ErrNotReplicated) && u.Cause != lockclient.CauseCommand {
+		return err
+	}
+	explained := *u
+	explained.Fix += "; if this host's redis.majority_of is meant for another Redis, run the command with PEER_REDIS_MAJORITY_OF=0"
+	return &explained
 }
 
 func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, error) {
@@ -33,7 +50,8 @@ func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 		}
 		o.Waiting(w.Position, w.Holder)
 	})
-	opts := append(lockinfo.SharingOptions(r.Slots, r.Shared), onWait, lockclient.OnRetry(o.Retrying))
+	onRetry := lockclient.OnRetry(func(err error) { o.Retrying(l.explain(err)) })
+	opts := append(lockinfo.SharingOptions(r.Slots, r.Shared), onWait, onRetry)
 	if r.Node != "" {
 		opts = append(opts, lockclient.WithNode(r.Node))
 	}
@@ -43,7 +61,7 @@ func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 	}
 	lock, err := lockinfo.AcquireWithin(ctx, l.client, r.Name, wait, redisReplyTimeout, errWaitTimeout, opts)
 	if err != nil {
-		return nil, err
+		return nil, l.explain(err)
 	}
 	return lock, nil
 }
@@ -53,7 +71,8 @@ func (l redisLocker) Inspect(ctx context.Context, name string) (api.Lock, error)
 }
 
 func (l redisLocker) Publish(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
-	return l.publisher.Publish(ctx, name, node, text, slots)
+	entry, err := l.publisher.Publish(ctx, name, node, text, slots)
+	return entry, l.explain(err)
 }
 
 func (l redisLocker) RecordRun(held Hold, kind lockclient.RunKind, expect schedule.Expectation) *recorder.Run {

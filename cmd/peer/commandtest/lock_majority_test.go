@@ -1,0 +1,40 @@
+//go:build linux
+
+package commandtest
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+func TestErrorOnAnotherRedisSaysHowToTurnOffTheHostsMajority(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const fix = "PEER_REDIS_MAJORITY_OF=0"
+	for name, r := range map[string]*testredis.Server{"no replicas": testredis.Start(t), "no replication id": testredis.StartEmbedded(t)} {
+		url := "redis://" + r.Addr()
+		lock := func(hostsURL, env string, flags ...string) (code int, stderr string) {
+			p := peerLock(t, nil, append(flags, "--wait=0", "--ttl=2s", "demo", "--", "true")...)
+			config := putFile(t, t.TempDir(), "peer.yaml", "redis: {majority_of: 3, url: '"+hostsURL+"'}")
+			p.Env = append(p.Env, "PEER_CONFIG="+config, "PEER_HTTP_ADDR=", env)
+			return p.run(), p.errOut.String()
+		}
+		const elsewhere = "redis://127.0.0.1:1"
+		if code, stderr := lock(elsewhere, "PEER_REDIS_URL=", "--redis", url); code != 69 || !strings.Contains(stderr, fix) {
+			t.Errorf("%s, by flag: status %d, %q; want 69 and %s", name, code, stderr, fix)
+		}
+		if code, stderr := lock(elsewhere, "PEER_REDIS_URL="+url); code != 69 || !strings.Contains(stderr, fix) {
+			t.Errorf("%s, by variable: status %d, %q; want 69 and %s", name, code, stderr, fix)
+		}
+		if code, stderr := lock(elsewhere, fix, "--redis", url); code != 0 {
+			t.Errorf("%s, with the fix: status %d, %q; want 0", name, code, stderr)
+		}
+		// On the host's own Redis, that advice would allow two holders.
+		if code, stderr := lock(url, "PEER_REDIS_URL="); code != 69 || strings.Contains(stderr, fix) {
+			t.Errorf("%s, from the file: status %d, %q; want 69 without %s", name, code, stderr, fix)
+		}
+	}
+}
