@@ -48,6 +48,29 @@ func TestDevFreesAKilledProgramsLockAndRemovesItsSocket(t *testing.T) {
 	})
 }
 
+// The embedded Redis has no replication id, so the host's redis.majority_of must not reach it.
+func TestDevsLockCommandWorksOnAHostWithMajorityOf(t *testing.T) {
+	inEach(t, []string{"go"}, func(h *host) {
+		url := "redis://" + h.redis.Addr()
+		for _, env := range [][]string{
+			{"PEER_CONFIG=" + h.write("peer.yaml", "redis: {majority_of: 3, url: '"+url+"'}")},
+			{"PEER_REDIS_MAJORITY_OF=3", "PEER_REDIS_URL=" + url},
+			{"PEER_REDIS_MAJORITY_OF=3"},
+		} {
+			env = append(env, "TMPDIR="+h.dir)
+			dev := h.start(env, testenv.Binary(h), "dev", "--nodes=1", "--http=127.0.0.1:0")
+			line := ""
+			for !strings.Contains(line, " lock ") {
+				line = must(dev.lines.ReadString('\n'))
+			}
+			lock := h.start(env, "sh", "-c", strings.Replace(strings.TrimSpace(line), "sleep 5", "echo locked", 1)+" 2>&1")
+			lock.expect("locked")
+			lock.exits()
+			dev.end(syscall.SIGINT)
+		}
+	})
+}
+
 // Users' fixtures read this line, and may then close the pipe.
 func TestDevPrintsItsAddressAndOutlivesItsReader(t *testing.T) {
 	inEach(t, []string{"go"}, func(h *host) {

@@ -92,7 +92,8 @@ func TestFixturesKeepTestsAwayFromTheRealAgent(t *testing.T) {
 			cmd := exec.Command("timeout", "--signal=KILL", "300", "sh", "-c", command)
 			cmd.Dir = h.dir
 			cmd.Env = slices.Concat(testenv.CleanEnv(), h.env, []string{
-				"PEER_REDIS_URL=redis://" + h.redis.Addr(), "PATH=" + h.dir + ":" + os.Getenv("PATH"), "TMPDIR=" + h.dir, "NO_COLOR=1",
+				"PEER_REDIS_URL=redis://" + h.redis.Addr(), "PEER_REDIS_MAJORITY_OF=3",
+				"PATH=" + h.dir + ":" + os.Getenv("PATH"), "TMPDIR=" + h.dir, "NO_COLOR=1",
 				"PYTHONPATH=" + filepath.Join(testenv.ModuleRoot(), "agent/api/python"), "PYTHONDONTWRITEBYTECODE=1",
 			})
 			return cmd.CombinedOutput()
