@@ -24,14 +24,20 @@ local function held_by_others()
 --#include sharedholds.lua
   local shared_count = prune_shared_holds(now)
   local slots = tonumber(string.match(ARGV[4], '^%+?=?(%d+)') or 1) -- an exclusive request has no number
-  return slots > 0 and shared_count >= slots
+  if slots == 0 or shared_count < slots then return false end
+  -- acquire.lua would extend the request's own hold. That hold could then outlast the pause, and be
+  -- granted with a fence from before the old primary's last grant.
+  for _, value in ipairs(string.byte(ARGV[4]) ~= 120 and redis.call('ZRANGE', KEYS[5], 0, -1) or {}) do -- 120 is x
+    if string.sub(value, 1, #ARGV[1] + 1) == ARGV[1] .. '|' then return false end
+  end
+  return true
 end
 
 local left = began and began + ARGV[2] - now
 if left and left <= 0 then return acquire() end
 if held_by_others() then
   local answer = acquire()
-  -- It is a grant if one of the shared holds was the request's own, or has expired meanwhile.
+  -- It is a grant if one of the shared holds has expired meanwhile.
   if string.sub(answer, 1, 2) ~= '1 ' then return answer end
 end
 if left then return string.format('paused %.0f', left) end
