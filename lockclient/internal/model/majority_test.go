@@ -1,0 +1,430 @@
+package model_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+// This second model is of Config.MajorityOf: one lock on three servers, and two clients.
+//
+// No step has to happen. So a server that is killed, paused or cut off is one that takes no step for a
+// while, and a client may call any server that takes itself for a primary. A call runs as soon as it is
+// sent, which gives its lease the longest reach; its confirmation and its reply may come at any time.
+// The queue is left to the first model: here a free lock may be handed to either client.
+//
+// A fence is a server's time, and the clocks are taken to be close enough for the order of two grants.
+
+const (
+	trioTTL    = 2 // ticks
+	trioGrants = 3 // bounds the search
+
+	isPrimary = -1 // trioServer.follows
+	noRecord  = -1 // trioServer.termAge
+	orphan    = 3  // trioHold.holder: a request that has ended
+)
+
+// A trioHold is the lock's key.
+type trioHold struct {
+	holder int8 // client 1 or 2, orphan, or 0 if the lock is free
+	left   int8 // ticks until it expires
+	fence  int8
+}
+
+type trioServer struct {
+	hold    trioHold
+	follows int8
+	// The rest describes a primary's term. A replica's copy of the record has an id that it loses
+	// when it is promoted.
+	termAge   int8 // ticks since the record was stored, at most trioTTL
+	confirmed bool // a replica has confirmed a write of this term, so a client may record it
+	replaced  bool // a later term has been confirmed on another server
+}
+
+// A trioReply grants or renews the lock, and has not reached its client yet.
+type trioReply struct {
+	lease   int8 // ticks left of the lease that it gives; 0 if there is no reply
+	fence   int8 // 0 for a renewal
+	waitsAt int8 // 1 + the server at which it waits for a replica; 0 once it is confirmed
+}
+
+type trioClient struct {
+	lease int8 // ticks for which it may rely on the lock
+	reply trioReply
+}
+
+type trioState struct {
+	servers  [3]trioServer
+	clients  [2]trioClient
+	granted  int8 // fence of the last grant on any server
+	accepted int8 // fence of the last grant that a client has accepted
+	faults   int8 // remaining budget
+}
+
+// A trioFlaw is a deliberate departure from the rules or their conditions.
+type trioFlaw string
+
+const (
+	flawUnconfirmedGrant   trioFlaw = "a grant counts without a confirmation"
+	flawUnconfirmedRenewal trioFlaw = "a renewal counts without a confirmation"
+	flawNoPause            trioFlaw = "a new primary grants at once"
+	flawShortPause         trioFlaw = "a new primary waits one tick too few"
+	flawEarlyRecord        trioFlaw = "a term is recorded before its confirmation"
+	flawTrustedHandOver    trioFlaw = "a hand-over message is a grant, once a replica confirms it"
+	flawReplicaReturns     trioFlaw = "a replica returns to a replaced primary"
+)
+
+// A trioScript is a script that a client runs on a primary.
+type trioScript string
+
+const (
+	scriptAcquire  trioScript = "acquire"
+	scriptRenew    trioScript = "renew"
+	scriptHandOver trioScript = "hand over"
+	scriptRecord   trioScript = "record"
+)
+
+// A trioCall is a script with all that its result depends on.
+type trioCall struct {
+	script  trioScript
+	client  int8
+	hold    trioHold
+	termAge int8
+}
+
+// The answers of the scripts.
+const (
+	answerYes        = "yes"
+	answerNo         = "no"
+	answerPaused     = "paused"
+	answerUnrecorded = "unrecorded"
+)
+
+type trioResult struct {
+	answer  string
+	hold    trioHold
+	termAge int8
+}
+
+// run models the scripts. A new grant gets the fence next.
+func (c trioCall) run(next int8, flaw trioFlaw) trioResult {
+	r := trioResult{answerNo, c.hold, c.termAge}
+	pause := int8(trioTTL)
+	switch flaw {
+	case flawNoPause:
+		pause = noRecord
+	case flawShortPause:
+		pause--
+	}
+	free := c.hold.holder == 0
+	own := c.hold.holder == c.client
+	mayAcquire := c.script == scriptAcquire && (free || own)
+	switch {
+	case c.script == scriptRecord:
+		r.answer = answerYes
+		r.termAge = max(c.termAge, 0)
+	case mayAcquire && c.termAge < pause && c.termAge == noRecord:
+		r.answer = answerUnrecorded
+	case mayAcquire && c.termAge < pause:
+		r.answer = answerPaused
+	case free && c.script != scriptRenew: // a hand-over does not look at the term
+		r.answer = answerYes
+		r.hold = trioHold{c.client, trioTTL, next}
+	case own && c.script != scriptHandOver:
+		r.answer = answerYes
+		r.hold.left = trioTTL
+	}
+	return r
+}
+
+// A trioStep changes a state, and reports whether it is possible there.
+type trioStep struct {
+	name  string
+	apply func(s *trioState) bool
+}
+
+// A trioSearch explores the model.
+type trioSearch struct {
+	flaw trioFlaw
+
+	states    int
+	calls     map[trioCall]bool // all that were made
+	violation string
+	trace     []string // the steps to the violation
+	resumed   bool     // a promoted replica's grant was confirmed
+}
+
+func (m *trioSearch) steps() []trioStep {
+	steps := []trioStep{{"tick", (*trioState).tick}}
+	add := func(apply func(s *trioState) bool, format string, args ...any) {
+		steps = append(steps, trioStep{fmt.Sprintf(format, args...), apply})
+	}
+	for v := range int8(3) {
+		server := 'A' + rune(v)
+		add(func(s *trioState) bool { return s.promote(v) }, "promote %c", server)
+		add(func(s *trioState) bool { return s.restartEmpty(v) }, "restart %c", server)
+		add(func(s *trioState) bool { return s.flush(v) }, "flush %c", server)
+		add(func(s *trioState) bool { return m.replicate(s, v) }, "%c catches up", server)
+		add(func(s *trioState) bool { return s.releaseOrphan(v) }, "release at %c", server)
+		add(func(s *trioState) bool { return m.call(s, scriptRecord, 1, v) }, "record at %c", server)
+		for primary := range int8(3) {
+			add(func(s *trioState) bool { return m.follow(s, v, primary) }, "%c follows %c", server, 'A'+rune(primary))
+		}
+		for _, script := range []trioScript{scriptAcquire, scriptRenew, scriptHandOver} {
+			for client := int8(1); client <= 2; client++ {
+				add(func(s *trioState) bool { return m.call(s, script, client, v) }, "%s %d at %c", script, client, server)
+			}
+		}
+	}
+	for client := int8(1); client <= 2; client++ {
+		add(func(s *trioState) bool { return m.receive(s, client) }, "%d gets its reply", client)
+		add(func(s *trioState) bool { s.endRequest(client); return true }, "%d stops", client)
+	}
+	return steps
+}
+
+// call runs a script for client on the server v. Its reply replaces any that the client still awaits.
+func (m *trioSearch) call(s *trioState, script trioScript, client, v int8) bool {
+	server := &s.servers[v]
+	c := &s.clients[client-1]
+	possible := (c.lease > 0) == (script == scriptRenew)
+	if script == scriptRecord {
+		possible = server.confirmed || m.flaw == flawEarlyRecord
+	}
+	if !possible || server.follows != isPrimary {
+		return false
+	}
+	call := trioCall{script, client, server.hold, server.termAge}
+	m.calls[call] = true
+	result := call.run(s.granted+1, m.flaw)
+	server.hold = result.hold
+	server.termAge = result.termAge
+	s.granted = max(s.granted, result.hold.fence)
+
+	reply := trioReply{lease: trioTTL, fence: result.hold.fence, waitsAt: v + 1}
+	switch {
+	case result.answer != answerYes, script == scriptRecord:
+		reply = c.reply
+	case script == scriptHandOver && m.flaw != flawTrustedHandOver: // a hint, and a client may ask at any time
+		reply = c.reply
+	case script == scriptRenew && m.flaw == flawUnconfirmedRenewal:
+		reply = trioReply{lease: trioTTL}
+	case script == scriptRenew:
+		reply.fence = 0
+	case m.flaw == flawUnconfirmedGrant:
+		reply.waitsAt = 0
+	}
+	c.reply = reply
+	return s.granted <= trioGrants
+}
+
+// replicate gives the replica v all that its primary has, which confirms that primary's writes.
+func (m *trioSearch) replicate(s *trioState, v int8) bool {
+	from := s.servers[v].follows
+	if from == isPrimary {
+		return false
+	}
+	s.servers[v].hold = s.servers[from].hold
+	if primary := &s.servers[from]; primary.follows == isPrimary && !primary.confirmed {
+		primary.confirmed = true
+		for i := range s.servers {
+			s.servers[i].replaced = s.servers[i].follows == isPrimary && int8(i) != from
+		}
+	}
+	for i := range s.clients {
+		if reply := &s.clients[i].reply; reply.waitsAt == from+1 {
+			reply.waitsAt = 0
+			m.resumed = m.resumed || from != 0 && reply.fence != 0
+		}
+	}
+	return true
+}
+
+// receive gives client its confirmed reply, and checks the promise.
+func (m *trioSearch) receive(s *trioState, client int8) bool {
+	c := &s.clients[client-1]
+	reply := c.reply
+	if reply.lease == 0 || reply.waitsAt != 0 {
+		return false
+	}
+	c.lease = max(c.lease, reply.lease)
+	c.reply = trioReply{}
+	switch {
+	case s.clients[0].lease > 0 && s.clients[1].lease > 0:
+		m.violation = "two holders overlap"
+	case reply.fence != 0 && reply.fence <= s.accepted:
+		m.violation = "a fence did not rise"
+	}
+	s.accepted = max(s.accepted, reply.fence)
+	return true
+}
+
+// endRequest makes client give up its lock or its attempt. Its next request has another ID.
+func (s *trioState) endRequest(client int8) {
+	s.clients[client-1] = trioClient{}
+	for i := range s.servers {
+		if hold := &s.servers[i].hold; hold.holder == client {
+			*hold = trioHold{holder: orphan, left: hold.left}
+		}
+	}
+}
+
+// releaseOrphan is the release of a request that has ended. It may arrive late, or never.
+func (s *trioState) releaseOrphan(v int8) bool {
+	server := &s.servers[v]
+	possible := server.follows == isPrimary && server.hold.holder == orphan
+	server.hold = trioHold{}
+	return possible
+}
+
+func (s *trioState) tick() bool {
+	for i := range s.servers {
+		server := &s.servers[i]
+		server.hold.left--
+		if server.hold.left <= 0 {
+			server.hold = trioHold{}
+		}
+		if server.termAge != noRecord {
+			server.termAge = min(server.termAge+1, trioTTL)
+		}
+	}
+	for i := range s.clients {
+		c := &s.clients[i]
+		c.reply.lease--
+		if c.reply.lease <= 0 {
+			c.reply = trioReply{}
+		}
+		if c.lease == 1 {
+			s.endRequest(int8(i + 1))
+		}
+		c.lease = max(c.lease-1, 0)
+	}
+	return true
+}
+
+// changeRole ends the term of the server v, and with it every WAIT there. The server keeps its data.
+func (s *trioState) changeRole(v, follows int8) {
+	s.servers[v] = trioServer{hold: s.servers[v].hold, follows: follows, termAge: noRecord}
+	for i := range s.clients {
+		if reply := &s.clients[i].reply; reply.waitsAt == v+1 {
+			*reply = trioReply{}
+		}
+	}
+}
+
+func (s *trioState) spendFault() bool {
+	s.faults--
+	return s.faults >= 0
+}
+
+func (s *trioState) promote(v int8) bool {
+	wasReplica := s.servers[v].follows != isPrimary
+	s.changeRole(v, isPrimary)
+	return wasReplica && s.spendFault()
+}
+
+// restartEmpty keeps the role of the server v.
+func (s *trioState) restartEmpty(v int8) bool {
+	s.changeRole(v, s.servers[v].follows)
+	s.servers[v].hold = trioHold{}
+	return s.spendFault()
+}
+
+// flush leaves the replication id, so a client that has had it confirmed may still record it.
+func (s *trioState) flush(v int8) bool {
+	server := &s.servers[v]
+	server.hold = trioHold{}
+	server.termAge = noRecord
+	return server.follows == isPrimary && s.spendFault()
+}
+
+// follow makes v a replica of primary. The promise has the condition that no server is pointed at a
+// primary that has been replaced.
+func (m *trioSearch) follow(s *trioState, v, primary int8) bool {
+	target := s.servers[primary]
+	allowed := !target.replaced || m.flaw == flawReplicaReturns
+	if v == primary || s.servers[v].follows == primary || target.follows != isPrimary || !allowed {
+		return false
+	}
+	s.changeRole(v, primary)
+	return true
+}
+
+// searchTrio visits, breadth first, every state that this many faults can lead to. It stops at the first
+// violation.
+func searchTrio(faults int8, flaw trioFlaw) *trioSearch {
+	m := &trioSearch{flaw: flaw, calls: map[trioCall]bool{}}
+	type visit struct {
+		state        trioState
+		parent, step int32
+	}
+	replica := trioServer{termAge: noRecord}
+	start := trioState{servers: [3]trioServer{{follows: isPrimary, termAge: trioTTL, confirmed: true}, replica, replica}, faults: faults}
+	visits := []visit{{state: start}}
+	seen := map[trioState]bool{start: true}
+	steps := m.steps()
+	var next trioState
+	for at := 0; at < len(visits) && m.violation == ""; at++ {
+		for i, step := range steps {
+			next = visits[at].state
+			isNew := step.apply(&next) && next != visits[at].state && !seen[next]
+			if isNew || m.violation != "" {
+				seen[next] = true
+				visits = append(visits, visit{next, int32(at), int32(i)})
+			}
+			if m.violation != "" {
+				break
+			}
+		}
+	}
+	m.states = len(visits)
+	for at := int32(len(visits) - 1); at > 0 && m.violation != ""; at = visits[at].parent {
+		m.trace = slices.Insert(m.trace, 0, steps[visits[at].step].name)
+	}
+	return m
+}
+
+func (m *trioSearch) String() string {
+	if m.violation == "" {
+		return fmt.Sprintf("no violation in %d states", m.states)
+	}
+	return fmt.Sprintf("%s after: %s (%d states)", m.violation, strings.Join(m.trace, ", "), m.states)
+}
+
+// soundTrio is searched once for all tests. One promotion, restart or flush in a run takes a second, and
+// two take ten.
+var soundTrio = sync.OnceValue(func() *trioSearch {
+	if slow.FullEnabled() {
+		return searchTrio(2, "")
+	}
+	return searchTrio(1, "")
+})
+
+func TestMajorityModelHasOneHolderAndRisingFences(t *testing.T) {
+	slow.Simulation(t)
+	m := soundTrio()
+	t.Log(m)
+	if m.violation != "" {
+		t.Errorf("the rules do not keep the promise: %v", m)
+	} else if !m.resumed {
+		t.Error("no promoted replica ever granted the lock, so the search proves nothing")
+	}
+}
+
+// Each part of the rules is needed, and so is the condition on replicas.
+func TestMajorityModelFindsEachFlaw(t *testing.T) {
+	slow.Simulation(t)
+	for _, flaw := range []trioFlaw{
+		flawUnconfirmedGrant, flawUnconfirmedRenewal, flawNoPause, flawShortPause, flawEarlyRecord, flawTrustedHandOver, flawReplicaReturns,
+	} {
+		m := searchTrio(1, flaw)
+		t.Logf("if %s: %v", flaw, m)
+		if m.violation != "two holders overlap" {
+			t.Errorf("if %s, the search finds %v; want two holders", flaw, m)
+		}
+	}
+}
