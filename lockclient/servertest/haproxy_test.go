@@ -3,7 +3,6 @@ package servertest_test
 import (
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -18,9 +17,25 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// startHAProxy starts a proxy that forwards TLS connections to whichever server is the primary, with
-// the manual's rule. awaitLog waits until the proxy has logged a text for the nth time.
+// startHAProxy starts a proxy that forwards TLS connections to whichever of two servers is the primary.
 func startHAProxy(t *testing.T, servers ...secureServer) (addr string, awaitLog func(text string, n int)) {
+	settings := fmt.Sprintf(`  timeout connect 10s
+  timeout check 10s
+  option tcp-check
+  tcp-check send "AUTH %s\r\n"
+  tcp-check expect string +OK
+`, rootPassword)
+	var lines []string
+	for _, s := range servers {
+		lines = append(lines, s.tlsAddr+" check port "+portIn(s.Addr))
+	}
+	return runHAProxy(t, settings, lines)
+}
+
+// runHAProxy starts a proxy with the manual's rule. settings end with the beginning of its health
+// check, and each of servers is an address with its options. awaitLog waits until the proxy has logged
+// a text for the nth time.
+func runHAProxy(t *testing.T, settings string, servers []string) (addr string, awaitLog func(text string, n int)) {
 	path, err := exec.LookPath("haproxy")
 	if err != nil {
 		testenv.Unavailable(t, "haproxy", "no haproxy on the PATH")
@@ -34,19 +49,13 @@ func startHAProxy(t *testing.T, servers ...secureServer) (addr string, awaitLog 
 listen redis
   bind %s
   %s
-  timeout connect 10s
   timeout client 1m
   timeout server 1m
-  timeout check 10s
-  option tcp-check
-  tcp-check send "AUTH %s\r\n"
-  tcp-check expect string +OK
-  tcp-check send "INFO replication\r\nQUIT\r\n"
+%s  tcp-check send "INFO replication\r\nQUIT\r\n"
   tcp-check expect string role:master
-`, addr, rule, rootPassword)
-	for _, s := range servers {
-		_, port, _ := net.SplitHostPort(s.Addr)
-		fmt.Fprintf(&conf, "  server s%s %s check port %[1]s inter 200ms on-marked-down shutdown-sessions\n", port, s.tlsAddr)
+`, addr, rule, settings)
+	for i, server := range servers {
+		fmt.Fprintf(&conf, "  server s%d %s inter 200ms on-marked-down shutdown-sessions\n", i, server)
 	}
 	dir := t.TempDir()
 	log := locktest.Must[*os.File](t)(os.Create(dir + "/log"))
@@ -62,7 +71,7 @@ listen redis
 			return strings.Count(string(locktest.Must[[]byte](t)(os.ReadFile(log.Name()))), text) >= n
 		})
 	}
-	awaitLog("is DOWN", 1) // the replica
+	awaitLog("is DOWN", len(servers)-1) // the replicas
 	return addr, awaitLog
 }
 
