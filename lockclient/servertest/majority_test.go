@@ -195,15 +195,14 @@ func TestMajorityBeginsATermOnlyOnceItIsConfirmed(t *testing.T) {
 		_, err := b.localClient(via, outlastingTTL).TryAcquire(t.Context(), "job")
 		wantNoMajority(t, "TryAcquire", err)
 
-		lastRenewal := time.Now().Truncate(time.Millisecond)
 		if err := held.Renew(t.Context()); err != nil {
 			t.Fatalf("Renew at the old primary, which has a majority = %v, want nil", err)
 		}
+		if !b.termBegan().IsZero() {
+			t.Fatal("the new primary's term was recorded while the old primary could still renew, want no record")
+		}
 		c.follow(b)
 		awaitServers(t, "the idle client records the term", func() bool { return !b.termBegan().IsZero() })
-		if began := b.termBegan(); began.Before(lastRenewal) {
-			t.Errorf("the new term began %v before the old primary's last renewal, want after it", lastRenewal.Sub(began))
-		}
 		wantNoMajority(t, "Renew at the old primary", held.Renew(t.Context()))
 	})
 }
