@@ -1,4 +1,5 @@
 // Package model has a model of the lock protocol, and only tests. They search the model's states
 // for two holders and for a stuck queue, and replay its traces against the real Lua scripts, which
-// must agree with it. The scenarios in testdata/scripts pin each script by itself.
+// must agree with it. The scenarios in testdata/scripts pin each script by itself. A second model,
+// in majority_test.go, does the same for failovers under Config.MajorityOf.
 package model
