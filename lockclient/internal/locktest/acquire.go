@@ -34,7 +34,7 @@ func AcquireInBackground(t testing.TB, c *lockclient.Client, name string, opts .
 	select {
 	case <-queued:
 	case w := <-got:
-		t.Fatalf("Acquire returned %v, %v, want it to wait", w.Lock, w.Err)
+		t.Fatalf("Acquire returned the fence %d and the error %v, want it to wait", w.Lock.Fence(), w.Err)
 	case <-time.After(20 * time.Second):
 		t.Fatal("the waiter is not in the queue after 20 s")
 	}
