@@ -58,7 +58,7 @@ install_programs() {
 	[ -d "$node_linters/@types/express" ] || timeout 300 npm install --silent --ignore-scripts --prefix "${node_linters%/*}" \
 		eslint@9.39 @eslint/js@9.39 globals@16 typescript@5.9 @types/node@20 @types/express@5.0
 	[ "$1" = full ] || return 0
-	from_debian /usr/share/doc/postgresql:postgresql mariadbd:mariadb-server supervisord:supervisor php:php-cli \
+	from_debian /usr/share/doc/postgresql:postgresql mariadbd:mariadb-server supervisord:supervisor cron:cron logger:bsdutils php:php-cli \
 		/usr/share/doc/php-curl:php-curl /usr/share/doc/python3-psycopg2:python3-psycopg2 /usr/share/doc/python3-pymysql:python3-pymysql
 	from_debian chromium:chromium promtool:prometheus nginx:nginx-light /usr/share/doc/libnginx-mod-stream:libnginx-mod-stream caddy:caddy zsh:zsh fish:fish \
 		dnsmasq:dnsmasq-base unbound:unbound /usr/share/doc/python3-consul2:python3-consul2 \

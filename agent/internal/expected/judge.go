@@ -154,7 +154,7 @@ func judgeJob(runs []lockclient.Run, now time.Time) (api.RunProblem, string) {
 	age := now.Sub(last.Started)
 	limit, basis := overdueAfter(runs, now)
 	overdue := limit != 0 && age > limit
-	lastEnded := slices.IndexFunc(runs, func(r lockclient.Run) bool { return r.Outcome != lockclient.RunRunning })
+	lastEnded := lastEndedRun(runs)
 	switch {
 	case last.KeptExpect == lockclient.ExpectNever:
 		return "", ""
@@ -167,6 +167,11 @@ func judgeJob(runs []lockclient.Run, now time.Time) (api.RunProblem, string) {
 		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it last started %s ago, and %s", last.Name, text.ShortDuration(age), basis)
 	}
 	return "", ""
+}
+
+// lastEndedRun returns the index of the newest run that has ended, or -1.
+func lastEndedRun(runs []lockclient.Run) int {
+	return slices.IndexFunc(runs, func(r lockclient.Run) bool { return r.Outcome != lockclient.RunRunning })
 }
 
 func describeFailure(failed lockclient.Run, runningAgain bool, now time.Time) string {

@@ -230,6 +230,8 @@ func (s Snapshot) Warnings(status api.StatusExpected) []api.Warning {
 					process, hint.Command("peer unlock --force %s", p.Name))
 			}
 			fix += "; to change its expected schedule, run the job with a new `--expect`, or with `--expect never`"
+		case api.RunFailed:
+			fix = "its output is in cron's mail or in the log of " + s.failedHost(p.Name) + "; " + fix
 		case api.RunFailing:
 			fix = seeHistory + " and the candidates' logs"
 		}
@@ -249,4 +251,17 @@ func (s Snapshot) Warnings(status api.StatusExpected) []api.Warning {
 		})
 	}
 	return out
+}
+
+// failedHost returns the host of the last run of a failed job that has ended.
+func (s Snapshot) failedHost(job string) string {
+	for _, n := range s.Names {
+		if n.Name != job || len(n.Runs) == 0 {
+			continue
+		}
+		if i := lastEndedRun(n.Runs[0]); i >= 0 {
+			return strings.ReplaceAll(n.Runs[0][i].Node, "`", "'") // backticks would mark a command to run
+		}
+	}
+	return "its host"
 }
