@@ -222,6 +222,8 @@ type Holder struct {
 	Via     string    // proxy that took the lock, see Via; empty if there is none
 	Since   time.Time // when it was granted, by Redis's clock
 	HostPID int       // process ID outside its container, displayed instead of PID; 0 if unknown or the same
+	// Finished is true if the holder has released the lock, and only Lock.AtLeast still keeps it.
+	Finished bool
 }
 
 // String returns node, process and command for people.
@@ -239,11 +241,14 @@ func (h Holder) String() string {
 	} else if h.Command != "" {
 		s += " (" + h.Command + ")"
 	}
+	if h.Finished {
+		s += ", which has finished"
+	}
 	return s
 }
 
 func holderOf(v script.Value) Holder {
-	return Holder{Node: v.Node, PID: v.PID, HostPID: v.HostPID, Command: v.Command, Via: v.Via, Since: v.Since}
+	return Holder{Node: v.Node, PID: v.PID, HostPID: v.HostPID, Command: v.Command, Via: v.Via, Since: v.Since, Finished: v.Released()}
 }
 
 // decodeHolder returns the holder that is named in the stored value of a lock, or the zero Holder

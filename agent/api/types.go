@@ -190,6 +190,8 @@ type LockHolder struct {
 	// HostPID is the process id that the holder's agent sees, if it differs from pid, as for a
 	// holder in a container. It is for display only.
 	HostPID int `json:"host_pid,omitempty"`
+	// Finished is true if the holder has released the lock, and only at_least_ms still keeps it.
+	Finished bool `json:"finished,omitempty"`
 }
 
 // Via is how a process holds a lock.

@@ -61,7 +61,7 @@ func APIHolder(h lockclient.Holder) *api.LockHolder {
 	if h.Node == "" {
 		return nil
 	}
-	out := &api.LockHolder{Node: h.Node, PID: h.PID, HostPID: h.HostPID, Command: h.Command, Via: cmp.Or(api.Via(h.Via), api.ViaRedis)}
+	out := &api.LockHolder{Node: h.Node, PID: h.PID, HostPID: h.HostPID, Command: h.Command, Via: cmp.Or(api.Via(h.Via), api.ViaRedis), Finished: h.Finished}
 	if !h.Since.IsZero() {
 		t := h.Since.UTC()
 		out.Since = &t

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
@@ -75,7 +76,7 @@ func TestJobReadsTheTerminalAndStopsAtCtrlC(t *testing.T) {
 	s.enter("echo code=$?\n")
 	s.expect("code=130")
 	s.enter(job)
-	s.expect("nightly is held by here")
+	s.expect("COMMAND did not run, because --at-least keeps nightly for an earlier run on here, which has finished")
 	s.enter("echo code=$?\n")
 	s.expect("code=0")
 }
@@ -136,5 +137,23 @@ func TestStopSignalReachesOnlyTheMainProcessOfAJob(t *testing.T) {
 	p.code()
 	if log, _ := os.ReadFile(p.Dir + "/terms"); string(log) != "main\n" {
 		t.Errorf("signalled processes = %q, want only main", log)
+	}
+}
+
+// A waiter learns that the run in front of it has finished, and how to repeat the job.
+func TestWaiterIsToldThatTheRunHasFinished(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
+	if code := peerLock(t, r, "--at-least", "1h", "nightly", "--", "false").run(); code != 1 {
+		t.Fatalf("the first run exited with %d, want 1", code)
+	}
+	for _, route := range []string{"--redis=redis://" + r.Addr(), "--addr=" + a.HTTPAddr()} {
+		s := openTerminal(t, peerLock(t, r, route, "nightly", "--", "true").Cmd)
+		s.expect("(false), which has finished; ")
+		p := peerLock(t, r, route, "--wait", "0", "nightly", "--", "true")
+		if code := p.run(); code != 75 || !strings.Contains(p.errOut.String(), "has finished; to allow another run now, use `peer unlock --force nightly`") {
+			t.Errorf("%s: exit status %d with %q, want 75 and the way to repeat the job", route, code, &p.errOut)
+		}
 	}
 }

@@ -136,7 +136,7 @@ func ToClientHolder(h *api.LockHolder) lockclient.Holder {
 	if h == nil {
 		return lockclient.Holder{}
 	}
-	out := lockclient.Holder{Node: h.Node, PID: h.PID, HostPID: h.HostPID, Command: h.Command}
+	out := lockclient.Holder{Node: h.Node, PID: h.PID, HostPID: h.HostPID, Command: h.Command, Finished: h.Finished}
 	if h.Since != nil {
 		out.Since = *h.Since
 	}

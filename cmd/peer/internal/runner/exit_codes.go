@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/hint"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -37,6 +38,10 @@ func (s *Spec) acquireError(name string, err error) error {
 		return exit.WithCode(exit.Config, fmt.Errorf("%s: %w: %s", s.Out.Name, slots, lockinfo.SlotsAdvice))
 	case errors.As(err, &held) && s.TimeoutExitCode == exit.OK && !output.IsTerminal(s.Out.Stderr):
 		return exit.WithCode(exit.OK, nil) // the expected outcome; a message would make cron send a mail
+	case errors.As(err, &held) && held.Holder.Finished:
+		return exit.WithCode(s.TimeoutExitCode, fmt.Errorf(
+			"%s: COMMAND did not run, because --at-least keeps %s for an earlier run on %s, which has finished; to allow another run now, use %s",
+			s.Out.Name, name, held.Holder.Node, hint.Command("peer unlock --force %s", name)))
 	case errors.As(err, &held) && held.Cause == nil:
 		return exit.WithCode(s.TimeoutExitCode, fmt.Errorf("%s: %s is held by %s", s.Out.Name, name, held.Holder))
 	case errors.As(err, &held):
