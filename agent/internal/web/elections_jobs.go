@@ -169,6 +169,9 @@ func (b timelineBuilder) list(rows []Timeline, noun string) TimelineList {
 	for _, t := range rows {
 		t.ID = rowID(Kind(noun), t.Key)
 		unmatchedWords := newFilter(b.query.Filter).wordsNotIn(t.Name, t.Note)
+		if t.State == "failed" { // the note may only give an exit status
+			unmatchedWords = unmatchedWords.wordsNotIn(t.State)
+		}
 		t.Lanes = slices.DeleteFunc(t.Lanes, func(l Lane) bool {
 			otherHost := b.query.Kind == KindMember && l.Key != "host "+b.query.Name
 			return otherHost || !unmatchedWords.matches(l.Name, l.Note)

@@ -65,6 +65,7 @@ func locksTable(s Snapshot, f filter) Locks {
 	elections := NewElectionIndex(s.Shards)
 	out := Locks{Rows: []Lock{}}
 	var all, shown int
+	ranks := map[string]int{} // by Lock.Name
 	for _, l := range s.Locks.Locks {
 		if _, inElection := elections.ElectionOf(l.Name); inElection && s.Query.Kind != KindLock {
 			continue
@@ -81,6 +82,7 @@ func locksTable(s Snapshot, f filter) Locks {
 			continue
 		}
 		shown++
+		ranks[rows[0].Name] = describe.LockRank(l)
 		if more := len(rows[0].Waiters) - maxWaiters; more > 1 && s.Query.Kind != KindLock {
 			rows[0].Waiters = append(rows[0].Waiters[:maxWaiters], Waiter{Key: "more", Text: "and " + strconv.Itoa(more) + " more"})
 		}
@@ -107,7 +109,9 @@ func locksTable(s Snapshot, f filter) Locks {
 		return out
 	}
 	out.Empty = all == 0
-	slices.SortStableFunc(out.Rows, func(a, b Lock) int { return compareNatural(a.Name, b.Name) })
+	slices.SortStableFunc(out.Rows, func(a, b Lock) int {
+		return cmp.Or(cmp.Compare(ranks[a.Name], ranks[b.Name]), compareNatural(a.Name, b.Name))
+	})
 	return out
 }
 

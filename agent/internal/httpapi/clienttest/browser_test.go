@@ -549,6 +549,22 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 		c.assertNone(t)
 	})
 
+	// A browser has only six connections to a host, and each event stream would keep one.
+	t.Run("tabs that open in the background leave connections for the one in front", func(t *testing.T) {
+		_, url := serveReal(t, newFakeAgent())
+		hide := call(page.AddScriptToEvaluateOnNewDocument, page.AddScriptToEvaluateOnNewDocumentParams{
+			Source: `Object.defineProperty(document, "hidden", { value: true })`, // chromedp makes every tab look visible
+		})
+		for range 6 {
+			background, _ := openTab(t, b)
+			run(t, background, hide, chromedp.Navigate(url))
+		}
+		ctx, c := openTab(t, b)
+		run(t, ctx, chromedp.Navigate(url))
+		waitFor(t, ctx, "a refresh", `performance.getEntriesByType("resource").some((e) => e.name.endsWith("/page.json"))`)
+		c.assertNone(t)
+	})
+
 	t.Run("the title of a hidden page is true", func(t *testing.T) {
 		a := newFakeAgent()
 		s, url := serveReal(t, a)

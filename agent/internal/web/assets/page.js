@@ -281,6 +281,6 @@ pause?.addEventListener("click", () => {
   if (!paused) refresh();
 });
 
-subscribe();
+if (!document.hidden) subscribe(); // a tab that opens in the background subscribes when it is shown
 timer = setTimeout(refresh, idleRefreshInterval);
 setInterval(showFreshness, 1000);
