@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
@@ -21,7 +22,7 @@ func (d *diagnosis) noteUnhealthy(services []api.ServiceGroup, member string) {
 			switch {
 			case !unhealthy || !selected:
 			case i.Self:
-				d.addNote("service "+service.Name, "the health of the instance %s is %s: %s",
+				d.addServiceWarning(service.Name, "the health of the instance %s is %s: %s",
 					i.ID, i.Health, describe.HealthCause(i.Node, i.HealthCause, i.Local))
 			case i.State == api.StateAlive && i.HealthCause != "":
 				elsewhere = append(elsewhere, i.Node+" ("+i.HealthCause+")")
@@ -32,7 +33,13 @@ func (d *diagnosis) noteUnhealthy(services []api.ServiceGroup, member string) {
 		}
 		if len(elsewhere) > 0 {
 			slices.Sort(elsewhere)
-			d.addNote("service "+service.Name, "unhealthy on %s: run `peer services --local` there %s", text.ShortList(slices.Compact(elsewhere)), purpose)
+			d.addServiceWarning(service.Name, "unhealthy on %s: run `peer services --local` there %s", text.ShortList(slices.Compact(elsewhere)), purpose)
 		}
 	}
+}
+
+func (d *diagnosis) addServiceWarning(service, format string, args ...any) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.Notes = append(d.Notes, api.Note{About: "service " + service, Text: fmt.Sprintf(format, args...), Warning: true})
 }

@@ -159,7 +159,7 @@ func diagnoseHost(inv *invocation, unreachable *api.UnreachableError, name strin
 func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 	switch n := len(d.Findings); {
 	case n == 0 && slices.ContainsFunc(d.Notes, func(n api.Note) bool { return n.Warning }):
-		t.Add(output.Warn, "ok", "the cluster is healthy, but some jobs or elections need attention")
+		t.Add(output.Warn, "ok", "the cluster is healthy, but some "+subjectsOfWarnings(d.Notes)+" need attention")
 	case n == 0:
 		t.Add(output.Good, "ok", "no problems found")
 	case n == 1:
@@ -182,6 +182,27 @@ func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 		}
 		t.Add(style, n.About, n.Text)
 	}
+}
+
+// subjectsOfWarnings says what the notes that are marked as warnings are about.
+func subjectsOfWarnings(notes []api.Note) string {
+	var services, others bool
+	for _, n := range notes {
+		switch {
+		case !n.Warning:
+		case strings.HasPrefix(n.About, "service "):
+			services = true
+		default:
+			others = true
+		}
+	}
+	switch {
+	case services && others:
+		return "service instances, and some jobs or elections,"
+	case services:
+		return "service instances"
+	}
+	return "jobs or elections"
 }
 
 // problemNumber returns the mark that tells a problem from a note without colour. It ends the row,

@@ -43,3 +43,20 @@ func TestDoctorNumbersProblemsButNotNotes(t *testing.T) {
 		}
 	}
 }
+
+func TestDoctorsHeadlineNamesWhatNeedsAttention(t *testing.T) {
+	unhealthy := api.Note{About: "service web", Warning: true}
+	failedJob := api.Note{About: "expected", Warning: true}
+	for want, notes := range map[string][]api.Note{
+		"no problems found":                                     {{About: "service syslog"}},
+		"but some service instances need attention":             {unhealthy},
+		"but some jobs or elections need attention":             {failedJob},
+		"instances, and some jobs or elections, need attention": {failedJob, unhealthy},
+	} {
+		var table output.Table
+		drawDiagnosis(&table, api.Diagnosis{Notes: notes})
+		if got := table.Lines()[0].Text; !strings.HasPrefix(got, "ok ") || !strings.HasSuffix(got, want) {
+			t.Errorf("headline = %q, want ok and %q", got, want)
+		}
+	}
+}
