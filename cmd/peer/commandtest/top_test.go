@@ -12,7 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 func TestTopRedrawsOnKeyPressesAndResizes(t *testing.T) {
@@ -52,6 +55,34 @@ func TestTopRedrawsOnKeyPressesAndResizes(t *testing.T) {
 	if got := s.code(); got != 0 {
 		t.Errorf("peer top after the q key: exit status %d, want 0", got)
 	}
+}
+
+// At 80 columns and with a cloud's host name, each list still shows what an operator looks for.
+func TestTopKeepsTheStateVisibleAt80Columns(t *testing.T) {
+	t.Parallel()
+	r := testredis.StartAny(t)
+	const host = "ip-172-31-22-101.eu-central-1.compute.internal"
+	a := startAgent(t, host, func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
+	if out, err := exec.Command("peer", "services", "register", "--addr", a.HTTPAddr(), "payments-api", "--port", "8080", "--ttl", "1h").CombinedOutput(); err != nil {
+		t.Fatalf("register: %v: %s", err, out)
+	}
+	locks := lockClient(t, r)
+	held, err := locks.Acquire(t.Context(), "schema-migration", lockclient.WithNode(host))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer held.Release(t.Context())
+	go func() { _, _ = locks.Acquire(t.Context(), "schema-migration", lockclient.WithNode(host)) }()
+
+	cmd := exec.Command("peer", "top", "--addr", a.HTTPAddr())
+	cmd.Env = append(os.Environ(), "TERM=xterm", "COLUMNS=80", "LINES=20", "PEER_CONFIG="+emptyFile(t)) // too low for the events
+	s := openTerminal(t, cmd)
+	s.expect("SINCE")
+	s.enter("2")
+	s.expect("critical")
+	s.enter("4")
+	s.expect("HELD")
+	s.expect("next")
 }
 
 func TestTopRestoresTheTerminal(t *testing.T) {

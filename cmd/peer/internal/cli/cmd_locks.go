@@ -255,6 +255,25 @@ func allLocksFromAgent(inv *invocation) ([]byte, error) {
 
 // drawLocks adds a row for each holder. The waiters of a lock are shown in its first row.
 func drawLocks(t *output.Table, l api.Locks, wide bool) {
+	waiters := countWaiters
+	if wide {
+		waiters = listWaiters
+	}
+	drawLockRows(t, l, wide, waiters)
+}
+
+func countWaiters(waiters []api.LockWaiter) string { return fmt.Sprint(len(waiters)) }
+
+func listWaiters(waiters []api.LockWaiter) string {
+	var names []string
+	for _, w := range waiters {
+		names = append(names, fmt.Sprintf("%d. %s", w.Position, processName(w.Node, w.PID)))
+	}
+	return strings.Join(names, ", ")
+}
+
+// drawLockRows is drawLocks with a choice of how to show a lock's waiters.
+func drawLockRows(t *output.Table, l api.Locks, wide bool, waiters func([]api.LockWaiter) string) {
 	head := []string{"NAME", "HOLDER", "COMMAND", "VIA", "FENCE", "EXPIRES", "TTL", "WAITING"}
 	if slices.ContainsFunc(l.Locks, func(l api.Lock) bool { return l.Shared }) {
 		head = append(head, "SLOT")
@@ -272,14 +291,7 @@ func drawLocks(t *output.Table, l api.Locks, wide bool) {
 		t.Add(output.Plain, cells...)
 	}
 	for _, lock := range l.Locks {
-		waiting := fmt.Sprint(len(lock.Waiters))
-		if wide {
-			var w []string
-			for _, waiter := range lock.Waiters {
-				w = append(w, fmt.Sprintf("%d. %s", waiter.Position, processName(waiter.Node, waiter.PID)))
-			}
-			waiting = strings.Join(w, ", ")
-		}
+		waiting := waiters(lock.Waiters)
 		if len(lock.Holds()) == 0 {
 			add("-", lock.Name, "-", "-", "-", fmt.Sprint(lock.Fence), "-", output.FormatMillis(lock.TTLMS), waiting, "-")
 		}

@@ -3,6 +3,7 @@ package cli
 import (
 	"context"
 	"fmt"
+	"math"
 	"os"
 	"os/signal"
 	"slices"
@@ -34,7 +35,8 @@ func topCommand() *cmdline.Command {
 		Description: `
 Shows what this host's agent sees, updated every second, until you press q. Select a list
 with Tab, the left and right arrows, or the keys 1 to 6. Scroll with the up and down arrows,
-Page Up, Page Down, Home and End. Below each list are the most recent events.
+Page Up, Page Down, Home and End. Below each list are the most recent events. A narrow window
+omits minor columns, and shortens long names.
 
 The rotation list shows which member (or which instance of SERVICE) will be selected next,
 each one's share of the selections, and why any are excluded. Viewing the list does not
@@ -52,46 +54,13 @@ advance the rotation.`,
 	}
 }
 
-// topTabs are the tabs of `peer top`. Each draw function fetches its data and fills the table.
-var topTabs = []struct {
-	name string
-	draw func(ctx context.Context, c *api.Client, service string, t *output.Table) error
-}{
-	{"members", func(ctx context.Context, c *api.Client, _ string, t *output.Table) error {
-		m, err := c.Members(ctx, api.MembersQuery{})
-		drawMembers(t, m, false)
-		return err
-	}},
-	{"services", func(ctx context.Context, c *api.Client, _ string, t *output.Table) error {
-		s, err := c.Services(ctx, api.ServicesQuery{})
-		sortProblemsFirst(s.Services)
-		drawServices(t, s, false, false, true)
-		return err
-	}},
-	{"rotation", func(ctx context.Context, c *api.Client, service string, t *output.Table) error {
-		n, err := c.Next(ctx, api.NextQuery{Service: service, Explain: true})
-		drawRotation(t, n, false)
-		return err
-	}},
-	{"locks", func(ctx context.Context, c *api.Client, _ string, t *output.Table) error {
-		l, err := c.Locks(ctx)
-		drawLocks(t, l, true)
-		return err
-	}},
-	{"events", nil}, // has no draw function: filled from the event stream in topScreen.run
-	{"elections", func(ctx context.Context, c *api.Client, _ string, t *output.Table) error {
-		s, err := c.Shards(ctx)
-		drawElections(t, s, false)
-		return err
-	}},
-}
-
 // A snapshot is the data that one refresh fetched from the agent.
 type snapshot struct {
 	tab    int // an index into topTabs
 	status api.Status
 	err    error // set if the status request failed
-	rows   []output.Line
+	table  output.Table
+	notice output.Line // replaces the table, if it has a text
 }
 
 // topScreen is the state of the `peer top` display. Only the goroutine that calls run uses it.
@@ -180,7 +149,7 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 				return
 			}
 			if t.tab != previousTab {
-				t.rows = []output.Line{{Style: output.Faint, Text: "unknown"}}
+				t.notice = output.Line{Style: output.Faint, Text: "unknown"}
 				t.scrollOffset = 0
 				refresh()
 			}
@@ -190,7 +159,8 @@ func (t *topScreen) run(ctx context.Context, c *api.Client) {
 			}
 			if snap.err != nil { // keep the old data
 				snap.status = t.status
-				snap.rows = t.rows
+				snap.table = t.table
+				snap.notice = t.notice
 			}
 			t.snapshot = snap
 			refreshTimer.Reset(topRefreshInterval)
@@ -219,12 +189,17 @@ func (s *snapshot) fetch(ctx context.Context, c *api.Client, service string) {
 	if s.err != nil || topTabs[s.tab].draw == nil {
 		return
 	}
-	var t output.Table
-	if err := topTabs[s.tab].draw(ctx, c, service, &t); err != nil {
-		s.rows = []output.Line{{Style: output.Warn, Text: output.Cell(err.Error())}}
-		return
+	if err := topTabs[s.tab].draw(ctx, c, service, &s.table); err != nil {
+		s.notice = output.Line{Style: output.Warn, Text: output.Cell(err.Error())}
 	}
-	s.rows = t.Lines()
+}
+
+// rows returns the lines of the snapshot's tab for a screen of this width.
+func (s *snapshot) rows(width int) []output.Line {
+	if s.notice.Text != "" {
+		return []output.Line{s.notice}
+	}
+	return s.table.Fit(width, topTabs[s.tab].layout).Lines()
 }
 
 // handleKey handles a key press or a resize. It returns false if the user quits.
@@ -254,7 +229,7 @@ func (t *topScreen) handleKey(e tcell.Event) bool {
 	case tcell.KeyHome:
 		t.scrollOffset = 0
 	case tcell.KeyEnd:
-		t.scrollOffset = len(t.rows) + len(t.events)
+		t.scrollOffset = math.MaxInt32 // draw moves it back to the last page
 	case tcell.KeyRune:
 		switch r := k.Rune(); {
 		case r == 'q':
@@ -288,7 +263,7 @@ func (t *topScreen) draw() {
 		locks = "locks: " + locks
 	}
 	put(1, output.Line{Style: output.Plain, Text: fmt.Sprintf("%s: %d alive, %d suspect, %d failed, %d left; services: %d; %s",
-		output.Cell(s.Node.Name), s.Cluster.Alive, s.Cluster.Suspect, s.Cluster.Failed, s.Cluster.Left, s.Services.Known, locks)})
+		output.ShortenName(output.Cell(s.Node.Name), topNameWidth), s.Cluster.Alive, s.Cluster.Suspect, s.Cluster.Failed, s.Cluster.Left, s.Services.Known, locks)})
 	x := 0
 	for i, v := range topTabs {
 		name := fmt.Sprintf(" %d %s ", i+1, v.name)
@@ -304,18 +279,18 @@ func (t *topScreen) draw() {
 		t.screen.PutStrStyled(x+2, 2, keys, t.style(output.Faint))
 	}
 
-	rows := t.rows
+	rows := t.rows(width)
 	visibleRows := height - topHeaderLines
 	if topTabs[t.tab].draw == nil {
 		rows = nil
 		for _, e := range slices.Backward(t.events) { // the newest on top
-			rows = append(rows, eventLine(e))
+			rows = append(rows, topEventLine(e, width))
 		}
 	} else if height > 2*topFrameLines {
 		visibleRows -= topFooterLines
 		const footerEvents = topFooterLines - 1
 		for i, e := range t.events[max(0, len(t.events)-footerEvents):] {
-			put(height-footerEvents+i, eventLine(e))
+			put(height-footerEvents+i, topEventLine(e, width))
 		}
 		if len(rows) == 0 {
 			rows = []output.Line{{Style: output.Faint, Text: "none"}}
