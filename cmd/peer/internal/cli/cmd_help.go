@@ -127,7 +127,8 @@ func overview() string {
 	for _, group := range []string{groupRun, groupCluster, groupLock, groupSetup, groupTopics} {
 		fmt.Fprintf(&b, "\n%s\n%s", group, cmdline.Columns(groups[group]))
 	}
-	return b.String() + "\n`peer dev` starts a test cluster on this host.\nFor details run `peer help COMMAND` or `peer help TOPIC`.\n"
+	return b.String() + "\n`peer dev` starts a test cluster on this host.\n" +
+		"Each agent has a status page, by default at http://127.0.0.1:7980/.\nFor details run `peer help COMMAND` or `peer help TOPIC`.\n"
 }
 
 // completeHelpSubjects completes the commands and topics, or the subcommands of a command already typed.

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/manual"
 )
 
@@ -23,6 +25,8 @@ func commandHint(word string) string {
 		return didYouMean("members")
 	case "leader", "leaders", "elections", "owner", "owners":
 		return didYouMean("shards")
+	case "jobs":
+		return "`peer history` lists the runs of jobs, and `peer job` runs one"
 	case "joi", "jon": // as close to "job"
 		return didYouMean("join")
 	case "catalog":
@@ -50,6 +54,22 @@ func commandHint(word string) string {
 		return didYouMean("help " + word)
 	}
 	return ""
+}
+
+// listingCommands has the command that lists what another command starts.
+var listingCommands = map[string]string{"job": "history", "lock": "locks", "elect": "shards"}
+
+// listHint returns an error for a command line such as `peer job list`, and otherwise nil. A lock that
+// is really called "list" is followed by a COMMAND.
+func listHint(c *cmdline.Call) error {
+	if len(c.Args) != 1 || !slices.Contains([]string{"list", "ls"}, c.Args[0]) {
+		return nil
+	}
+	command, ok := listingCommands[c.Name]
+	if !ok {
+		return nil
+	}
+	return exit.Usagef("`--` and a COMMAND are missing; to see a list, use `peer %s`", command)
 }
 
 func didYouMean(command string) string {

@@ -31,6 +31,9 @@ func jobAction(run func(*invocation) error) func(*cmdline.Call) error {
 		if err := runner.CheckSystem(c.Name); err != nil {
 			return err
 		}
+		if err := listHint(c); err != nil {
+			return err
+		}
 		c.NoteQueue = output.NewQueue(c.Stderr, c.Name)
 		defer c.NoteQueue.Flush()
 		err := action(run)(c)

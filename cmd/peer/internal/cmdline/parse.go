@@ -309,6 +309,9 @@ func parseErrorMessage(err error, cmd *Command) string {
 		if advice := cmd.AbsentFlags[name]; advice != "" {
 			return s + "; " + advice
 		}
+		if name == "json" && cmd.LookupFlag("output") != nil {
+			return s + "; did you mean -o json?"
+		}
 		for _, sub := range cmd.Subcommands {
 			if sub.LookupFlag(name) != nil && !sub.Disruptive {
 				return fmt.Sprintf("%s; it is a flag of `%s`", s, sub.FullName())
