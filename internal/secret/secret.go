@@ -127,6 +127,9 @@ func readFile(path string) ([]byte, fs.FileInfo, error) {
 
 // explainOpenError adds the cause and the fix to the error of opening path.
 func explainOpenError(path string, err error) error {
+	if IsMisplacedKey(path) {
+		return misplacedKeyError{}
+	}
 	if fix := sandbox.Hint(path, err); fix != "" {
 		return fmt.Errorf("%w: %s", err, fix)
 	}

@@ -119,7 +119,7 @@ func (l *loader) failUnknownKey(key *node, path string, names []string) {
 		suggestion = suggestPath(path, strings.ReplaceAll(name, "-", "_"))
 	}
 	if suggestion != "" {
-		text += fmt.Sprintf("; did you mean %q?", suggestion)
+		text += fmt.Sprintf("; did you mean %q?", suggestion) + fileAdvice(name, suggestion)
 	}
 	if group, rest, _ := strings.Cut(name, "."); slices.Contains(names, group) && suggestion == "" {
 		text += fmt.Sprintf("; write %q on a line below %q, indented", rest+":", group+":")

@@ -11,7 +11,7 @@ import (
 func Redact(into any) {
 	all := reflect.ValueOf(into).Elem()
 	for path, v := range fields(all) {
-		if s := findSetting(path); s != nil && s.Redact != nil {
+		if s := findSetting(path); s != nil && (s.Redact != nil || s.SecretFile) {
 			v.SetString(s.redacted(v.String(), all))
 		}
 	}
@@ -19,6 +19,9 @@ func Redact(into any) {
 
 // redacted returns a value of s without its secrets. all is the struct with all settings.
 func (s Setting) redacted(value string, all reflect.Value) string {
+	if s.SecretFile && secret.IsMisplacedKey(value) {
+		return secret.Mask
+	}
 	if s.Redact == nil {
 		return value
 	}
@@ -27,6 +30,16 @@ func (s Setting) redacted(value string, all reflect.Value) string {
 		return maskUser(shown)
 	}
 	return shown
+}
+
+// fileAdvice returns what to append to a hint that suggests the setting at path for the name typed. It is
+// empty unless that setting names a secret's file, and the user seems to have given the secret itself.
+func fileAdvice(typed, path string) string {
+	s := findSetting(path)
+	if s == nil || !s.SecretFile || strings.Contains(strings.ToLower(typed), "file") {
+		return ""
+	}
+	return " " + secret.FileAdvice
 }
 
 // hasLoneUser reports whether url has a user name but no password. redis-cli takes such a name for

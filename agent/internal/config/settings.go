@@ -31,6 +31,8 @@ type Setting struct {
 	// Redact returns the value without its secrets, and whether it had any. A file with
 	// secrets must be private. Nil: the value is never secret.
 	Redact func(value string) (shown string, secret bool)
+	// SecretFile is true if the value is the path of a file with a secret.
+	SecretFile bool
 }
 
 // Settings has every setting, in the order of documentation and of peer.yaml.
@@ -62,7 +64,7 @@ var Settings = []Setting{
 	{Path: "ephemeral", Flag: "ephemeral", Help: "have the cluster forget this member a minute after it fails or leaves", Default: "false"},
 	{
 		Path: "encrypt_file", Flag: "encrypt-file", Help: "read the gossip key from `FILE` (see peer keygen)",
-		Example: "/var/lib/peer/gossip.key", Check: checkKeyFile,
+		Example: "/var/lib/peer/gossip.key", Check: checkKeyFile, SecretFile: true,
 	},
 	{Path: "gossip_insecure", Flag: "gossip-insecure", Help: "allow gossip on a non-loopback address without a key, on a network you trust", Default: "false"},
 	{
@@ -82,7 +84,7 @@ var Settings = []Setting{
 	},
 	{
 		Path: "http.token_file", Help: "read a token from this private `FILE`, and require TCP clients to send it",
-		Example: "/etc/peer/http.token", Check: checkSecretFile, Reloadable: true, WatchFile: true,
+		Example: "/etc/peer/http.token", Check: checkSecretFile, SecretFile: true, Reloadable: true, WatchFile: true,
 	},
 	{
 		Path: "http.allowed_hosts", Help: "accept requests for this host `NAME`, in addition to localhost and the agent's address",
@@ -104,7 +106,7 @@ var Settings = []Setting{
 	},
 	{
 		Path: "http.tls.key_file", Help: "read the server certificate's key from this private `FILE`",
-		Example: "/etc/peer/tls.key", Check: checkSecretFile, Reloadable: true, WatchFile: true,
+		Example: "/etc/peer/tls.key", Check: checkSecretFile, SecretFile: true, Reloadable: true, WatchFile: true,
 	},
 	{
 		Path: "http.tls.client_ca_file", Help: "require client certificates signed by a CA in `FILE`",
@@ -142,10 +144,10 @@ var Settings = []Setting{
 		Example: "redis://10.0.0.9:6379", Check: checkRedisURL, Overrides: overriddenByRedisURL, Redact: lockclient.RedactURL,
 	},
 	{Path: "redis.username", Help: "log in to Redis as the user `NAME`", Example: "peer"},
-	{Path: "redis.password_file", Help: "read the Redis password from this private `FILE`", Example: "/etc/peer/redis.password", Check: checkSecretFile},
+	{Path: "redis.password_file", Help: "read the Redis password from this private `FILE`", Example: "/etc/peer/redis.password", Check: checkSecretFile, SecretFile: true},
 	{
 		Path: "redis.sentinel_password_file", Help: "read the Sentinel password from this private `FILE`",
-		Example: "/etc/peer/sentinel.password", Check: checkSecretFile,
+		Example: "/etc/peer/sentinel.password", Check: checkSecretFile, SecretFile: true,
 	},
 	{Path: "redis.prefix", Help: "prefix every Redis key with `TEXT`", Default: "peer:", Check: checkRedisPrefix},
 	{
@@ -166,7 +168,7 @@ var Settings = []Setting{
 		UnsetHelp: "the system's CAs", Example: "/etc/peer/redis-ca.pem", Check: checkReadable,
 	},
 	{Path: "redis.tls.cert_file", Help: "use the client certificate in `FILE`, if Redis requires one", Example: "/etc/peer/redis.crt", Check: checkReadable},
-	{Path: "redis.tls.key_file", Help: "read the client certificate's key from this private `FILE`", Example: "/etc/peer/redis.key", Check: checkSecretFile},
+	{Path: "redis.tls.key_file", Help: "read the client certificate's key from this private `FILE`", Example: "/etc/peer/redis.key", Check: checkSecretFile, SecretFile: true},
 	{
 		Path: "redis.tls.server_name", Help: "expect `NAME` in every Redis server's certificate, for a Cluster that announces IP addresses",
 		UnsetHelp: "the host that peer connects to", Example: "redis.example.com", Check: checkServerName,

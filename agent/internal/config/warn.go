@@ -209,6 +209,7 @@ func CheckUnknownVariables(environ []string) []*Warning {
 		} else if !settingWords[name] && !slices.ContainsFunc(strings.Split(name, "_"), func(w string) bool { return settingWords[w] }) {
 			continue
 		}
+		fix += fileAdvice(name, suggestion)
 		if suggestion == "" {
 			suggestion = strings.ToLower(strings.ReplaceAll(name, "_", "."))
 		}

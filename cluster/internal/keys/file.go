@@ -30,7 +30,7 @@ const (
 // it has other content. The error suggests a fix, and never quotes the content.
 func ReadFile(path string) ([][]byte, error) {
 	data, err := secret.ReadRegular(path)
-	if errors.Is(err, fs.ErrNotExist) && sandbox.Hint(path, err) == "" {
+	if errors.Is(err, fs.ErrNotExist) && sandbox.Hint(path, err) == "" && !secret.IsMisplacedKey(path) {
 		return nil, fmt.Errorf("read key file: %w: copy another member's key file to it; if this is a new cluster, create a key with: %s",
 			err, hint.Line("peer keygen -o %v", path))
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // hostFiles returns the files of the debug bundle (the archive of `peer debug`) that can be
@@ -170,6 +171,9 @@ func secretsOf(cfg agent.Config) []string {
 		found = append(found, m[1], m[2], password, sentinelPassword)
 	}
 	for _, path := range []string{cfg.Redis.PasswordFile, cfg.Redis.SentinelPasswordFile, cfg.HTTP.TokenFile, cfg.EncryptFile} {
+		if secret.IsMisplacedKey(path) {
+			found = append(found, path)
+		}
 		b, _ := os.ReadFile(path) // a file that cannot be read is skipped
 		for line := range strings.Lines(string(b)) {
 			key, _, _ := strings.Cut(line, "#")

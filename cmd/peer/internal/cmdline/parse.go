@@ -15,6 +15,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/secret"
 	"github.com/peerhq/peer/internal/spell"
 )
 
@@ -319,6 +320,9 @@ func parseErrorMessage(err error, cmd *Command) string {
 		}
 		if near := cmd.suggestFlag(name); near != "" {
 			s += fmt.Sprintf("; did you mean %s?", withDashes(near))
+			if slices.Contains(secretFileFlags, near) && !strings.Contains(name, "file") {
+				s += " " + secret.FileAdvice
+			}
 		}
 		return s
 	}
@@ -339,6 +343,9 @@ func parseErrorMessage(err error, cmd *Command) string {
 	}
 	return strings.Replace(text, " for -", " for --", 1)
 }
+
+// secretFileFlags name a file with a secret.
+var secretFileFlags = []string{"encrypt-file", "token-file", "key-file"}
 
 // flagSynonyms maps flag names that users know from other tools to ours.
 var flagSynonyms = map[string]string{
