@@ -80,7 +80,7 @@ func (a *Agent) parts(r resolved) []part {
 				n := a.membership
 				return a.reloader.serve(a.consul, httpapi.Agent{
 					View: b, Host: b, Admin: b, Process: b, Metrics: metrics, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
-					StoreWarnings: a.registry.StoreWarnings, ZoneTag: a.cfg.ZoneTag, ConsulAddr: a.consulAddr,
+					StoreWarnings: a.registry.StoreWarnings, OwnerlessInstances: a.registry.OwnerlessInstances, ZoneTag: a.cfg.ZoneTag, ConsulAddr: a.consulAddr,
 					Picker: picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, Feed: n.feed,
 					History: historyBackend{a.locks.leases, a.locks.expected},
 					Elections: allElections{

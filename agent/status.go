@@ -227,34 +227,9 @@ func (mon *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 			Fix: "run `peer agent` on each host, with --redis for the locks",
 		})
 	}
-	return append(out, exposureWarnings(mon.reloader.current.Load(), mon.endpoint.tcpAddr)...)
-}
-
-// exposureWarnings says what http.insecure allows other hosts to do. addr is the endpoint's TCP
-// address, or "".
-func exposureWarnings(c *Config, addr string) []api.Warning {
-	if !c.HTTP.Insecure || addr == "" || isLoopbackAddr(addr) {
-		return nil
-	}
-	w := api.Warning{Code: warning.HTTPInsecure, Fix: "set http.token_file and http.tls, or listen on 127.0.0.1"}
-	who := "anyone who can connect to " + addr
-	if c.HTTP.TLS.ClientCAFile != "" {
-		who += " with a client certificate"
-	}
-	hasToken := c.HTTP.TokenFile != ""
-	switch {
-	case hasToken && c.HTTP.TLS.CertFile != "":
-		return nil // http.insecure has no effect
-	case hasToken:
-		w.Text = "anyone who can read the traffic to " + addr + " can copy the token and control this agent"
-		w.Fix = "set http.tls, or listen on 127.0.0.1"
-	case c.Access.UserGroup != "":
-		w.Text = who + " can read this agent's members, services, locks and events"
-		w.Fix += "; if only Prometheus needs access, use metrics.addr"
-	default:
-		w.Text = who + " can control this agent"
-	}
-	return []api.Warning{w}
+	settings := mon.reloader.current.Load()
+	return slices.Concat(out, closedSocketWarnings(settings.Access, mon.endpoint.socket),
+		exposureWarnings(settings, mon.endpoint.tcpAddr), consulExposureWarnings(settings))
 }
 
 // nameCaseWarnings warns about live members whose names differ only in case.

@@ -41,3 +41,22 @@ func TestInsecureWarningSaysWhatOtherHostsCanDo(t *testing.T) {
 		}
 	}
 }
+
+func TestOpenConsulPortIsWarnedOfIfItTakesWritesOrTheToken(t *testing.T) {
+	for name, tt := range map[string]struct {
+		addr, userGroup string
+		http            HTTPConfig
+		want            string
+	}{
+		"loopback":         {addr: "127.0.0.1:8500", http: HTTPConfig{Insecure: true, TokenFile: "token"}},
+		"only reads":       {addr: ":8500"},
+		"a user group":     {addr: ":8500", http: HTTPConfig{Insecure: true}, userGroup: "deploy"},
+		"anonymous writes": {addr: ":8500", http: HTTPConfig{Insecure: true}, want: "can register and remove services"},
+		"a token":          {addr: ":8500", http: HTTPConfig{TokenFile: "token", TLS: HTTPTLS{CertFile: "cert"}}, want: "can copy the token"},
+	} {
+		got := consulExposureWarnings(&Config{Consul: ConsulConfig{Addr: tt.addr, Insecure: true}, HTTP: tt.http, Access: AccessConfig{UserGroup: tt.userGroup}})
+		if (len(got) == 0) != (tt.want == "") || len(got) > 0 && !strings.Contains(got[0].Text, tt.want) {
+			t.Errorf("%s: warnings = %+v, want %q", name, got, tt.want)
+		}
+	}
+}

@@ -19,7 +19,7 @@ const (
 	GossipMismatch     = "misfit"              // Other members have a different gossip key, cluster label or protocol.
 	GossipSealing      = "gossip_sealing"      // The switch to encrypted gossip has not finished.
 	GossipUnencrypted  = "gossip_unencrypted"  // Gossip is not encrypted, so anyone who reaches it can forge members.
-	HTTPInsecure       = "http_insecure"       // The HTTP API is open to other hosts without a token or without TLS.
+	HTTPInsecure       = "http_insecure"       // The HTTP or Consul API is open to other hosts without a token or without TLS.
 	KeyFile            = "key_file"            // The gossip keys have changed, but the key file could not be updated.
 	LimitReached       = "limit_reached"       // Clients have recently reached one of the agent's limits.
 	LogDropped         = "log_dropped"         // Log lines were dropped, because their reader is too slow or has exited.
@@ -35,10 +35,12 @@ const (
 	ReloadRefused      = "reload_refused"      // The last reload failed, so the agent still uses its old settings.
 	SeedsRefuseKey     = "seeds_refuse_key"    // Half or more of the seeds refuse the gossip key; there may be two clusters.
 	ServiceCase        = "service_case"        // Two services' names differ only in case, so DNS finds only one.
+	ServiceClaimed     = "service_claimed"     // A registration has given an owner to a service that had none.
 	ServiceDuplicate   = "service_duplicate"   // A server is listed twice, by a registration and by an announcement.
 	ServiceName        = "service_name"        // A service's name is not a valid DNS label.
 	ServicesCopied     = "services_copied"     // The data directory came from another host, so its services are ignored.
 	ServicesDamaged    = "services_damaged"    // Stored services, tags or drains could not be restored.
+	SocketClosed       = "socket_closed"       // A directory keeps an access group's members from the unix socket.
 	Stalled            = "stalled"             // The agent recently got no CPU time for a second or more.
 	UDPBlocked         = "udp_blocked"         // Other members respond only over TCP, which gossip now uses instead.
 )

@@ -34,6 +34,8 @@ type Agent struct {
 
 	// NameWarnings returns warnings about the name of a newly registered service. May be nil.
 	NameWarnings func(name string) []api.Warning
+	// OwnerlessInstances returns the instances of a service if any caller may change them. May be nil.
+	OwnerlessInstances func(name string) []string
 	// StoreWarnings returns warnings if a restart would undo a change of the services. May be nil.
 	StoreWarnings func() []api.Warning
 	// Metrics gathers the agent's metrics; /metrics adds the HTTP server's. May be nil.

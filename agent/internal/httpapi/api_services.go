@@ -7,6 +7,8 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/rotation"
+	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/warning"
 )
 
 // servicesAPI serves /v1/services: it reads the cluster's service catalog, and registers and
@@ -18,6 +20,7 @@ type servicesAPI struct {
 
 	nameWarnings  func(name string) []api.Warning
 	storeWarnings func() []api.Warning
+	ownerless     func(name string) []string
 }
 
 func (a servicesAPI) list(r *request) (any, error) {
@@ -92,14 +95,35 @@ func (a servicesAPI) register(r *request) (any, error) {
 	if err := r.decodeBody(&req); err != nil {
 		return nil, err
 	}
+	ownerless := a.ownerlessInstances(r.name())
 	if err := a.registry.Register(r.Context(), r.name(), req); err != nil {
 		return nil, err
 	}
 	doc := a.confirmation()
+	if ownerless != nil && a.ownerlessInstances(r.name()) == nil {
+		doc.Warnings = append(doc.Warnings, claimWarning(r.name(), ownerless))
+	}
 	if a.nameWarnings != nil {
 		doc.Warnings = append(doc.Warnings, a.nameWarnings(r.name())...)
 	}
 	return doc, nil
+}
+
+func (a servicesAPI) ownerlessInstances(name string) []string {
+	if a.ownerless == nil {
+		return nil
+	}
+	return a.ownerless(name)
+}
+
+// claimWarning tells a caller that its registration has locked out those who registered instances.
+func claimWarning(name string, instances []string) api.Warning {
+	return api.Warning{
+		Code: warning.ServiceClaimed,
+		Text: fmt.Sprintf("the service %q had no owner and now belongs to you, so the application that registered %s over TCP can no longer register or deregister it",
+			name, text.ShortList(instances)),
+		Fix: "if it must, deregister your instance, and register it over TCP without the token",
+	}
 }
 
 // confirmation returns the response to a registration or a deregistration that has taken effect.

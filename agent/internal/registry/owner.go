@@ -55,6 +55,21 @@ func (h *hostState) owner(name string, recorded *int) (owner *int) {
 	return owner
 }
 
+// OwnerlessInstances returns the keys of a service's instances if any caller may change them.
+func (r *Registry) OwnerlessInstances(name string) (keys []string) {
+	h := r.host.Load()
+	if h.owner(name, nil) != nil {
+		return nil
+	}
+	name = foldCase(name)
+	for _, e := range h.services {
+		if e.foldedName == name {
+			keys = append(keys, e.Key())
+		}
+	}
+	return keys
+}
+
 // authorize returns an *api.Problem unless c may change the service called name, which belongs to
 // owner.
 func authorize(c access.Caller, name string, owner *int) error {
