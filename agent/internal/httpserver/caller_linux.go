@@ -22,6 +22,9 @@ func translateClientPID(c net.Conn, pid int) (translated int, isClient bool) {
 	depth := 0 // nesting depth of the client's PID namespace
 	for p := int(cred.Pid); p > 1; {
 		parent, ids := readProcStatus(p)
+		if len(ids) == 0 && p == int(cred.Pid) { // hidepid hides the client, and with it its ancestors
+			ids = readPidfdIDs(p)
+		}
 		if depth == 0 {
 			depth = len(ids)
 		}
@@ -39,7 +42,24 @@ func translateClientPID(c net.Conn, pid int) (translated int, isClient bool) {
 // readProcStatus returns the parent of process p, and p's PID in each PID namespace from the
 // agent's down to p's own. It returns zero values if /proc has no such process.
 func readProcStatus(p int) (parent int, ids []string) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p))
+	return readProcessFields(fmt.Sprintf("/proc/%d/status", p))
+}
+
+// readPidfdIDs returns the IDs of readProcStatus from the description of a pidfd, which is among this
+// process's own files in /proc. It returns nil before Linux 5.5.
+func readPidfdIDs(p int) []string {
+	fd, err := unix.PidfdOpen(p, 0)
+	if err != nil {
+		return nil
+	}
+	defer unix.Close(fd)
+	_, ids := readProcessFields(fmt.Sprintf("/proc/self/fdinfo/%d", fd))
+	return ids
+}
+
+// readProcessFields returns the fields PPid and NSpid of a file in /proc.
+func readProcessFields(path string) (parent int, ids []string) {
+	b, err := os.ReadFile(path)
 	if err != nil {
 		return 0, nil
 	}

@@ -34,3 +34,16 @@ func TestTranslatePID(t *testing.T) {
 		}
 	}
 }
+
+// Under hidepid, the pidfd stands in for the status of another user's process.
+func TestPidfdShowsTheSameIDsAsTheStatus(t *testing.T) {
+	fd, err := unix.PidfdOpen(os.Getpid(), unix.PIDFD_NONBLOCK)
+	if err != nil {
+		testenv.Unavailable(t, "pidfd", "it needs Linux 5.10: "+err.Error())
+	}
+	unix.Close(fd)
+	_, want := readProcStatus(os.Getpid())
+	if got := readPidfdIDs(os.Getpid()); len(want) == 0 || !slices.Equal(got, want) {
+		t.Errorf("readPidfdIDs = %v, want %v", got, want)
+	}
+}

@@ -87,3 +87,42 @@ func TestSuccessiveLocksReuseTheProcessExitWatcher(t *testing.T) {
 	}
 	t.Error("the pidfd is open after stopLingering, want it closed")
 }
+
+// Without a pidfd, one poll serves all locks of a process. It reports an exit even before the parent has
+// reaped the process, and leaves a living process alone.
+func TestExitIsNoticedByPollingWithoutAPidfd(t *testing.T) {
+	var w processWatcher
+	reported := make(chan int, 4)
+	var children []*exec.Cmd
+	for range 2 {
+		child := exec.CommandContext(t.Context(), "sleep", "600")
+		if err := child.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = child.Wait() })
+		children = append(children, child)
+		pid := child.Process.Pid
+		polled := w.add(pid, -1)
+		defer w.unwatch(pid, polled)
+		for range 2 {
+			defer w.onExit(pid, func() { reported <- pid })()
+		}
+		if w.byPID[pid] != polled || polled.watchers != 3 {
+			t.Fatalf("watch = %+v, want both locks to share the poll", w.byPID[pid])
+		}
+	}
+	_ = children[0].Process.Kill()
+	for range 2 {
+		select {
+		case pid := <-reported:
+			if pid != children[0].Process.Pid {
+				t.Fatal("the exit of a living process was reported")
+			}
+		case <-time.After(time.Minute):
+			t.Fatal("the exit was not reported for each lock")
+		}
+	}
+	if w.byPID[children[1].Process.Pid].hasExited() {
+		t.Error("the living process counts as exited")
+	}
+}
