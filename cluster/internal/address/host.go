@@ -14,7 +14,7 @@ type Host interface {
 	// is slow on a host with hundreds of containers.
 	Interfaces() ([]Interface, error)
 	// SourceAddr returns the source address of packets to an address, or the zero Addr if there
-	// is no route. It sends no packet.
+	// is no route. It sends no packet. On Linux it prefers a lasting IPv6 address to a temporary one.
 	SourceAddr(to netip.Addr) netip.Addr
 }
 
@@ -58,7 +58,8 @@ func toNetipAddrs(addrs []net.Addr) []netip.Addr {
 }
 
 func (localHost) SourceAddr(to netip.Addr) netip.Addr {
-	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, DefaultPort)))
+	dialer := net.Dialer{Control: avoidTemporarySource}
+	c, err := dialer.Dial("udp", netip.AddrPortFrom(to, DefaultPort).String())
 	if err != nil {
 		return netip.Addr{}
 	}
