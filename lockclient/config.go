@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/segment"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
@@ -96,7 +97,7 @@ type Config struct {
 	// NoHistory makes RecordRun write nothing.
 	NoHistory bool
 	// Dial opens connections, for instance through an in-memory network. Default: a
-	// net.Dialer.
+	// net.Dialer that keeps TCP segments small enough for any tunnel, except on loopback.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Logger receives a line when Redis goes down, refuses or comes back. Default: none, but a
 	// warning about a field that has no effect goes to slog's default logger.
@@ -223,7 +224,7 @@ func (c Config) backend() backend.Config {
 		Dial: c.Dial, Lookup: c.lookup, Timeout: min(max(c.TTL, minCallTimeout), maxCallTimeout), MajorityOf: c.MajorityOf,
 	}
 	if b.Dial == nil {
-		b.Dial = (&net.Dialer{KeepAlive: 15 * time.Second}).DialContext
+		b.Dial = (&net.Dialer{KeepAlive: 15 * time.Second, Control: segment.LimitUnlessLocal}).DialContext
 		b.Lookup = backend.LookupHost
 	}
 	return b

@@ -66,7 +66,7 @@ var importRules = []struct {
 		func(e importEdge) bool {
 			for _, dir := range []string{"cluster", "selector", "lockclient"} {
 				if e.inDir(dir) {
-					return e.imports(module) && !e.importsOwn(dir, "internal/advisory", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/rideout", "internal/scanning", "internal/secret", "internal/sandbox", "internal/warning") && !(e.inTestFile() && e.importsOwn("testcluster"))
+					return e.imports(module) && !e.importsOwn(dir, "internal/advisory", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/rideout", "internal/scanning", "internal/secret", "internal/segment", "internal/sandbox", "internal/warning") && !(e.inTestFile() && e.importsOwn("testcluster"))
 				}
 			}
 			return false

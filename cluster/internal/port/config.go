@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/peerhq/peer/internal/segment"
 )
 
 // Config configures a Port. Open reads it; nothing can be changed later.
@@ -132,11 +133,6 @@ func Machine() Network { return systemNetwork{} }
 
 type systemNetwork struct{}
 
-// maxSegment is the maximum TCP segment size in bytes. A tunnel may pass only packets of 1,280
-// bytes, the minimum MTU of IPv6. If a firewall drops the ICMP messages of path MTU discovery,
-// larger segments never arrive.
-const maxSegment = 1200
-
 func (systemNetwork) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(addr))
 	if err != nil {
@@ -147,12 +143,12 @@ func (systemNetwork) ListenPacket(addr netip.AddrPort) (net.PacketConn, error) {
 }
 
 func (systemNetwork) Listen(addr netip.AddrPort) (net.Listener, error) {
-	lc := net.ListenConfig{Control: limitSegment}
+	lc := net.ListenConfig{Control: segment.Limit}
 	lc.SetMultipathTCP(false) // MPTCP sockets lack some TCP options
 	return lc.Listen(context.Background(), "tcp", addr.String())
 }
 
 func (systemNetwork) Dial(ctx context.Context, addr netip.AddrPort) (net.Conn, error) {
-	d := net.Dialer{Control: limitSegment}
+	d := net.Dialer{Control: segment.Limit}
 	return d.DialContext(ctx, "tcp", addr.String())
 }
