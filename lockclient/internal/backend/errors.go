@@ -131,6 +131,14 @@ func classifyError(addr string, err error) error {
 	case errors.Is(err, errRetired):
 		e.Cause = CauseCut
 		e.notExecuted = true
+	case errors.Is(err, errSilentConnection):
+		e.Cause = CauseCut
+		e.text = "this client gave up a connection that stayed silent, although Redis responded on another"
+		e.Fix = "look for a firewall that forgets connections, or a tunnel whose MTU is too small"
+		e.broken = true
+	case neterr.AddrNotAvailable(err):
+		e.Fix = "the cause is on this host, which has no free local port or no address of that IP version: see `ss -s`"
+		e.notExecuted = true
 	case isBroken(err):
 		e.Cause = CauseCut
 		e.Fix = "Redis or a proxy closed the connection"
@@ -170,7 +178,7 @@ func (d *dialError) classify() error {
 	e.broken = false
 	_, otherName := errors.AsType[x509.HostnameError](d.err)
 	switch {
-	case e.replied, e.Fix == dnsFix:
+	case e.replied, e.Fix == dnsFix, neterr.AddrNotAvailable(d.err):
 	case !d.handshake && d.announcer != "":
 		e.Fix = d.announcer + " this address: it must be up, and reachable from this host"
 	case !d.handshake:

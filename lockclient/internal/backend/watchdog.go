@@ -3,6 +3,7 @@ package backend
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"time"
@@ -119,6 +120,9 @@ func (s *Server) probe(start time.Time, timeout time.Duration) {
 	}
 }
 
+// errSilentConnection is the error of a batch on a connection that the watchdog has given up.
+var errSilentConnection = fmt.Errorf("silent connection: %w", io.ErrUnexpectedEOF)
+
 // resendOverdue fails the batches that were overdue at the time start as if their connection had
 // broken, so that their commands are resent.
 func (s *Server) resendOverdue(start time.Time) {
@@ -141,7 +145,7 @@ func (s *Server) resendOverdue(start time.Time) {
 		return c.server == s.addr && silentSinceStart
 	})
 	for _, bt := range silent {
-		errs := slices.Repeat([]error{s.classifyError(io.ErrUnexpectedEOF)}, len(bt.calls))
+		errs := slices.Repeat([]error{s.classifyError(errSilentConnection)}, len(bt.calls))
 		s.startBatch(s.finishBatch(bt, errs))
 	}
 }
