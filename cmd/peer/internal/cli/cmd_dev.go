@@ -59,7 +59,7 @@ the status page, with ` + "`peer shards`" + ` or with ` + "`peer history`" + `.`
 			peer members
 			peer next
 			peer shards
-			curl -f "http://$(peer next --policy owner --key alice dev-shards)/"
+			addr=$(peer next --policy owner --key alice dev-shards) && curl -f "http://$addr/"
 			peer history dev-job
 			peer lock demo -- sleep 5   # not on Windows`,
 		ExitCodes: []int{exit.Config, exit.Signal},

@@ -23,7 +23,8 @@ Takes this host and all its services out of rotation across the cluster within a
 With --service it drains one service only, with all its instances on this host. If no
 service here has that name, NAME is treated as an instance ID. ` + "`peer members`" + `,
 ` + "`peer services`" + ` and ` + "`peer status`" + ` show it as draining, and ` + "`peer members -o wide`" + ` also shows
-the reason. Draining again replaces the reason.
+the reason. Draining again replaces the reason. Only an operator may drain or undrain, even
+if the service is your own (see ` + "`peer help security`" + `).
 
 Running work can finish: the agent remains a member, and keeps its locks. With --wait the
 command returns after DURATION, so that others can finish their requests. The host stays
@@ -41,10 +42,12 @@ leaders or jobs that hold a lock; the command only lists their locks.`,
 			peer drain --reason 'new kernel' --wait 10s && reboot
 			# reboot only after this host's leaders and shards have stopped
 			peer drain --until-stopped --wait 5m && reboot
-			# once the host is back, and before you drain the next one
+			# once the host is back and its services are healthy, and before you drain the next one
 			peer undrain
-			# drain one service while it restarts
-			peer drain --service web --wait 5s && systemctl restart web && peer undrain --service web`,
+			# drain one service while it restarts; unless it becomes healthy, it stays drained and this fails
+			peer drain --service web --wait 5s && systemctl restart web &&
+			  curl -fsS -m 2 --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:8080/healthz &&
+			  peer undrain --service web`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Timeout, exit.Refused},
 		Group:     groupCluster,
 		Page:      "discovery",

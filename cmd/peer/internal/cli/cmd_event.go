@@ -36,11 +36,10 @@ latest; unfinished handlers keep running. The exit code is 0 only if every membe
 		Examples: `
 			# on every host; the manual has a script that stops a bad release at the first host
 			peer watch --event deploy --attempts 3 --lock deploy --ttl 5m -- ./deploy
-			# on one of them
-			peer event deploy v2.1
-			peer event --tag role=web reload
-			# did it work everywhere?
-			peer event --wait 5m deploy v2.1`,
+			# on one of them: deploy, and wait for each member's result
+			peer event --wait 5m deploy v2.1
+			# send another event, only to the web hosts and without waiting
+			peer event --tag role=web reload`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
 		Group:     groupCluster,
 		Page:      "discovery",

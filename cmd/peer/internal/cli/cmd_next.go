@@ -43,11 +43,11 @@ at once if the agent has been down for longer, or if ADDR is a TCP address.
 With -o json it prints the body of GET /v1/next, unchanged.`,
 		Examples: `
 			# send one job to the next member
-			ssh "$(peer next)" run-job
+			host=$(peer next) && ssh "$host" run-job
 			# the next two, but not this host
 			peer next --exclude "$(hostname)" --count 2
 			# ask a healthy web server
-			curl -f "http://$(peer next web)/"
+			addr=$(peer next web) && curl -f "http://$addr/"
 			# only instances that were registered with --tag canary
 			peer next --service-tag canary web
 			# which instance owns this customer's shard?

@@ -18,8 +18,11 @@ func servicesDrainCommand() *cmdline.Command {
 		Name: "drain", Synopsis: "[--off] [--wait DURATION] [--addr ADDR] NAME", Summary: "deprecated: use peer drain --service",
 		Disruptive:  true,
 		Description: "This is the same as `peer drain --service NAME`.\nWith --off, it is the same as `peer undrain --service NAME`.",
-		Examples:    "\n\t\t\tpeer services drain web --wait 5s && systemctl restart web && peer services drain web --off",
-		ExitCodes:   []int{exit.Negative, exit.Unavailable, exit.Refused},
+		Examples: `
+			peer services drain web --wait 5s && systemctl restart web &&
+			  curl -fsS -m 2 --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:8080/healthz &&
+			  peer services drain web --off`,
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
 		Flags: clientFlags(
 			cmdline.Flag{Name: "off", Kind: cmdline.Switch, Usage: "put it back in rotation"},
 			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "return after `DURATION`"}),

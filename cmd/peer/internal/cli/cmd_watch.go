@@ -32,8 +32,8 @@ A COMMAND that fails is run again after a pause. With --lock NAME each run holds
 as under ` + "`peer lock`" + `. SIGINT, SIGTERM and SIGHUP are forwarded to a running COMMAND, and end
 the watch.`,
 		Examples: `
-			# write nginx's upstreams, and reload
-			peer watch web -- ./reload-nginx
+			# write nginx's upstreams, and reload; copy the script from cmd/peer/examples/nginx
+			peer watch web -- ./reload-nginx /etc/nginx/conf.d/web.conf
 			# rebuild a cache after each change, one host at a time; this needs Redis
 			peer watch --lock cache --splay 5s web -- ./rebuild-cache
 			# restart the whole fleet, one host at a time, with: peer event restart-web
