@@ -46,6 +46,25 @@ func TestCrontabRunsShellSyntaxOnOneHost(t *testing.T) {
 	}
 }
 
+// Two readers copy the manual's line. The second job runs only if it has a name of its own.
+func TestSecondJobNeedsItsOwnName(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	line := findLines(t, "../manual/cron.md", `0 3 \* \* \* (.*)`)[0]
+	env := peerLock(t, testredis.StartAny(t)).Env
+	for _, job := range []struct{ name, command, want string }{
+		{"nightly", "echo backup", "backup\n"},
+		{"nightly", "echo invoices", ""},
+		{"invoices", "echo invoices", "invoices\n"},
+	} {
+		cmd := exec.Command("sh", "-c", strings.NewReplacer("nightly", job.name, "dump", job.command).Replace(line))
+		cmd.Env = env
+		if out, err := cmd.CombinedOutput(); err != nil || string(out) != job.want {
+			t.Errorf("%s under the name %s printed %q, %v; want %q", job.command, job.name, out, err, job.want)
+		}
+	}
+}
+
 // A PATH line also applies to all later jobs in the crontab, which may rely on Debian's directories.
 func TestCrontabsKeepTheSystemsPath(t *testing.T) {
 	for _, page := range []string{"cron.md", "monitoring.md"} {

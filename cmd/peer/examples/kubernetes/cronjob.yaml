@@ -22,6 +22,7 @@ spec:
           containers:
             - name: job
               image: app
+              # Give each job its own name in place of nightly, or all but the first are skipped.
               command: [peer, job, --at-least=10m, --at-most=6h, --expect=26h, nightly, --]
               args: [echo, the job has run]
               securityContext:

@@ -21,6 +21,9 @@ Start this command from cron or a timer on every host. The first host to get the
 runs COMMAND, as under ` + "`peer lock`" + `. The others exit with status 0, and print nothing unless
 they are on a terminal.
 
+Give each job its own NAME. All users share the names, so a second job with the same NAME is
+skipped as if it had already run.
+
 --at-least is required. Choose a time that is longer than the difference between the hosts'
 start times, and shorter than the interval between runs. A retry within that time is skipped
 with status 0, even after a failure. To repeat a run that has finished, first free its lock
