@@ -126,3 +126,33 @@ func TestNginxFinishesItsRequestThroughAHandover(t *testing.T) {
 		t.Errorf("the client got %q, want the backend's response", got)
 	}
 }
+
+// A second SIGTERM kills this worker, because its handler runs only once.
+const npmWorker = `const fs = require("node:fs");
+const log = process.argv[2];
+setInterval(() => {
+  if (!fs.existsSync(log + ".end")) return;
+  fs.appendFileSync(log, "finished\n");
+  process.exit();
+}, 50);
+process.once("SIGTERM", () => setTimeout(() => fs.writeFileSync(log + ".term", "stopping"), 500));
+fs.appendFileSync(log, "started\n");
+`
+
+// npm passes SIGTERM to its shell. bash has replaced itself with the worker by then, but dash has not.
+func TestNpmStartFinishesItsJobThroughAHandover(t *testing.T) {
+	t.Parallel()
+	for _, shell := range []string{"bash", "dash"} {
+		t.Run(shell, func(t *testing.T) {
+			f := newFleet(t)
+			log := newLineLog(t)
+			putFile(t, f.dir, "worker.js", npmWorker)
+			putFile(t, f.dir, "package.json", fmt.Sprintf(`{"scripts": {"start": "node worker.js %s"}}`, log.path))
+			putFile(t, f.dir, ".npmrc", "update-notifier=false\nscript-shell="+requireTool(t, shell))
+			r := childrenRecipe(t, "`npm start`")
+			f.release(fmt.Sprintf("cd %s && exec %s start", f.dir, requireTool(t, "npm")), "a")
+			f.run(r, "a")
+			f.handOverDuringJob(t, r, log, fileMentions(log.path+".term", "stopping"))
+		})
+	}
+}
