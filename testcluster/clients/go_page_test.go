@@ -24,7 +24,7 @@ func (h *host) buildGoPage() string {
 	for _, program := range h.programsOf("cmd/peer/manual/go.md", "go") {
 		name := regexp.MustCompile(`^// (\w+)\.go`).FindStringSubmatch(program)[1]
 		program = strings.NewReplacer("func main()", "func "+name+"Main()", `":8080"`, `"127.0.0.1:0"`).Replace(program)
-		args = append(args, h.write(name+".go", shortPeriod.Replace(program)))
+		args = append(args, h.write(name+".go", h.editProgram(program)))
 		entries = append(entries, fmt.Sprintf("%q: %sMain", name, name))
 	}
 	if len(entries) != 6 {

@@ -53,6 +53,8 @@ type host struct {
 	env      []string // the drivers' environment
 	wrapper  []string // the command that runs a driver, if any
 	client   *api.Client
+
+	pageEdits []string // pairs of old and new text, which put a reader's code into the guides' programs
 }
 
 // inEach runs a scenario for each language, on a host of its own.

@@ -13,11 +13,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// shortPeriod changes the period of the guides' schedulers to testPeriod.
-var shortPeriod = strings.NewReplacer("PERIOD = 60", "PERIOD = 2", "period = time.Minute", "period = 2 * time.Second")
+// editProgram applies h.pageEdits to a guide's program, and changes a scheduler's period to testPeriod.
+func (h *host) editProgram(program string) string {
+	shortPeriod := []string{"PERIOD = 60", "PERIOD = 2", "period = time.Minute", "period = 2 * time.Second"}
+	return strings.NewReplacer(append(shortPeriod, h.pageEdits...)...).Replace(program)
+}
 
 const testPeriod = 2 * time.Second
 
@@ -35,11 +39,11 @@ func (h *host) periodicCommand(name string) []string {
 		return []string{h.buildGoPage(), name}
 	case "node":
 		program := strings.Replace(nodePagePrograms()[name+".mjs"], "@peerhq/client", must(filepath.Abs("../../agent/api/node/index.js")), 1)
-		return []string{"node", h.write(name+".mjs", shortPeriod.Replace(program))}
+		return []string{"node", h.write(name+".mjs", h.editProgram(program))}
 	}
 	programs := h.programsOf("cmd/peer/manual/python.md", "python")
 	program := programs[slices.IndexFunc(programs, usesLock(name))]
-	return []string{"env", "PYTHONPATH=../../agent/api/python", "python3", "-uB", h.write(name+".py", shortPeriod.Replace(program))}
+	return []string{"env", "PYTHONPATH=../../agent/api/python", "python3", "-uB", h.write(name+".py", h.editProgram(program))}
 }
 
 // Three workers start a second apart, and Redis is down when the first one starts.
@@ -75,6 +79,29 @@ func TestPeriodicRecipeLogsARedisOutageAndContinues(t *testing.T) {
 		worker.expect("")
 		if log := string(must(os.ReadFile(worker.stderr))); !strings.Contains(log, "may not have been sent") {
 			h.Errorf("the worker logged %q, want the missed run", log)
+		}
+	})
+}
+
+// The job needs a second lock, which is taken. That timeout must not pass for another worker's run.
+func TestPeriodicRecipeLogsALockTimeoutInsideTheJob(t *testing.T) {
+	slow.Full(t)
+	inEach(t, guideLanguages, func(h *host) {
+		must(h.client.Acquire(h.Context(), "mailer", api.LockOptions{TTL: time.Hour}))
+		h.pageEdits = []string{
+			`print("sending the digest")`, `agent.lock("mailer", wait=0).acquire()`,
+			`console.log("sending");`, `return agent.acquire("mailer", { wait: 0 });`,
+			`fmt.Println("sending the digest")`, `fmt.Print(); if _, err := agent.Acquire(context.Background(), "mailer", api.LockOptions{Wait: 1}); err != nil { return err }`,
+		}
+		command := h.periodicCommand("digest")
+		// The second worker finds the period's lock taken, which is not an error.
+		for i, wantLog := range []bool{true, false} {
+			worker := h.start(h.env, command...)
+			worker.exits()
+			log := string(must(os.ReadFile(worker.stderr)))
+			if strings.Contains(log, "may not have been sent") != wantLog {
+				h.Errorf("worker %d logged %q, want a failed run only from worker 0", i, log)
+			}
 		}
 	})
 }
