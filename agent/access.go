@@ -9,7 +9,7 @@ import (
 // callers with the API token may do everything.
 type AccessConfig struct {
 	OperatorGroup string `yaml:"operator_group"` // group whose members may do everything too; default: none
-	UserGroup     string `yaml:"user_group"`     // only its members may take locks and register services; default: everybody
+	UserGroup     string `yaml:"user_group"`     // only its members may take locks through the agent and register services; default: everybody
 }
 
 // resolve looks up the ids of the groups. Validation of the settings has already checked that

@@ -181,7 +181,7 @@ var Settings = []Setting{
 		UnsetHelp: "none", Example: "peer", Check: checkGroup, Reloadable: true,
 	},
 	{
-		Path: "access.user_group", Help: "only members of `GROUP` may take locks and register services",
+		Path: "access.user_group", Help: "only members of `GROUP` may take locks through the agent and register services",
 		UnsetHelp: "everybody", Example: "deploy", Check: checkGroup, Reloadable: true,
 	},
 

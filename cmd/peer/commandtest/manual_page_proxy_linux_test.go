@@ -1,6 +1,7 @@
 package commandtest
 
 import (
+	"errors"
 	"html"
 	"io"
 	"net/http"
@@ -24,20 +25,26 @@ var (
 	scriptURL     = regexp.MustCompile(`(?m)^const \w+URL = "(.*)";$`)
 )
 
-// startPageProxy runs the manual's nginx recipe in front of a, and returns nginx's address.
-func startPageProxy(t *testing.T, a *agent.Agent) string {
+// pageLocation returns the manual's nginx location for the port of a.
+func pageLocation(t *testing.T, a *agent.Agent) string {
 	t.Helper()
 	page, _ := manual.Page("troubleshooting")
 	location := strings.ReplaceAll(nginxLocation.FindString(page), "127.0.0.1:7980", a.HTTPAddr())
 	if location == "" {
 		t.Fatal("the manual has no nginx location for /ops/peer/")
 	}
+	return location
+}
+
+// startPageProxy runs nginx with these main and server directives, and returns its address.
+func startPageProxy(t *testing.T, main, server string) string {
+	t.Helper()
 	dir := t.TempDir()
 	addr := freeAddr()
 	conf := filepath.Join(dir, "nginx.conf")
-	text := "daemon off; master_process off; pid nginx.pid; error_log stderr; events {}\n" +
+	text := main + " daemon off; pid nginx.pid; error_log stderr; events {}\n" +
 		"http { client_body_temp_path temp; proxy_temp_path temp; fastcgi_temp_path temp; scgi_temp_path temp; uwsgi_temp_path temp;\n" +
-		"access_log off; server { listen " + addr + ";\n" + location + "\n} }\n"
+		"access_log off; server { listen " + addr + ";\n" + server + "\n} }\n"
 	if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +74,7 @@ func TestStatusPageWorksBehindTheManualsProxy(t *testing.T) {
 	if lease == nil {
 		t.Fatalf("acquiring %s = %s, want a lease", lock, grant)
 	}
-	root := "http://" + startPageProxy(t, at) + "/ops/peer/"
+	root := "http://" + startPageProxy(t, "master_process off;", pageLocation(t, at)) + "/ops/peer/"
 
 	// visit sends a request as a browser at the proxy's name would. It does not read event streams.
 	visit := func(method, target string) (*http.Response, string) {
@@ -123,6 +130,56 @@ func TestStatusPageWorksBehindTheManualsProxy(t *testing.T) {
 		method, path, _ := strings.Cut(request, " ")
 		if resp, body := visit(method, root+path); resp.StatusCode != http.StatusForbidden {
 			t.Errorf("%s = %s, want 403:\n%s", request, resp.Status, body)
+		}
+	}
+}
+
+// The agent has a token, and nginx has its own login. nginx's workers run as nobody.
+func TestStatusPageWorksBehindALoginThroughTheSocket(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		testenv.Unavailable(t, "root", "only root can switch users")
+	}
+	dir := testenv.ShortDir(t)
+	a := startAgent(t, "a", func(c *agent.Config) {
+		c.HTTP.AllowedHosts = []string{"ops.example.net"}
+		c.HTTP.TokenFile = putFile(t, dir, "token", "a token of at least sixteen bytes")
+	})
+	users := putFile(t, dir, "users", "anna:{PLAIN}secret\n")
+	if err := errors.Join(os.Chmod(dir, 0o755), os.Chmod(users, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	toSocket := strings.Replace(indentedBlock(t, "troubleshooting", "proxy_pass http://unix:"), "/run/peer/peer.sock", a.Socket(), 1)
+	location := regexp.MustCompile(`proxy_pass .*`).ReplaceAllLiteralString(pageLocation(t, a), toSocket)
+	addr := startPageProxy(t, "user nobody daemon;", "auth_basic ops; auth_basic_user_file "+users+";\n"+location)
+
+	for _, tt := range []struct {
+		password, method, path string
+		want                   int
+	}{
+		{"secret", "GET", "", http.StatusOK},
+		{"secret", "GET", "page.json", http.StatusOK},
+		{"secret", "GET", "v1/events", http.StatusOK},
+		{"wrong", "GET", "", http.StatusUnauthorized},
+		{"secret", "GET", "v1/logs", http.StatusForbidden},
+		{"secret", "GET", "v1/config", http.StatusForbidden},
+		{"secret", "GET", "v1/events?handle=deploy&handler=1", http.StatusForbidden},
+		{"secret", "POST", "v1/locks/deploy", http.StatusForbidden},
+	} {
+		req, err := http.NewRequestWithContext(t.Context(), tt.method, "http://"+addr+"/ops/peer/"+tt.path, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		req.Host = "ops.example.net"
+		req.SetBasicAuth("anna", tt.password)
+		resp, err := http.DefaultTransport.RoundTrip(req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		resp.Body.Close()
+		if resp.StatusCode != tt.want {
+			t.Errorf("%s /%s with the password %q = %s, want %d", tt.method, tt.path, tt.password, resp.Status, tt.want)
 		}
 	}
 }
