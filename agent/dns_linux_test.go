@@ -181,8 +181,15 @@ func countFirstAddresses(n int) int {
 	return len(seen)
 }
 
+// resolveInNode returns the addresses or the error code that Node's dns.resolve gives for name.
+func resolveInNode(name string) string {
+	const program = `require("dns").resolve(process.argv[1], (error, addresses) => console.log(error?.code ?? addresses.join()))`
+	out, _ := exec.Command("node", "-e", program, name).CombinedOutput()
+	return strings.TrimSpace(string(out))
+}
+
 func TestDNSNamesResolveThroughGlibc(t *testing.T) {
-	if !runInNamespaces(t, "dnsmasq") {
+	if !runInNamespaces(t, "dnsmasq", "node") {
 		return
 	}
 	checkResolution(t, startDNSSetup(t, "127.0.0.1:53", manualSnippet(t, "glibc alone"), 0))
@@ -190,6 +197,9 @@ func TestDNSNamesResolveThroughGlibc(t *testing.T) {
 		if got := getent("hosts", addr); !slices.Contains(got, want) {
 			t.Errorf("reverse lookup of %s = %q, want %s", addr, got, want)
 		}
+	}
+	if got := resolveInNode("files.example.net"); got != "EREFUSED" {
+		t.Errorf("Node's lookup of an outside name = %q, want EREFUSED, of which the manual warns", got)
 	}
 	// If each lookup advanced the rotation by an even number, at most 20 addresses could come
 	// first.
@@ -199,12 +209,15 @@ func TestDNSNamesResolveThroughGlibc(t *testing.T) {
 }
 
 func TestDNSNamesResolveThroughDnsmasq(t *testing.T) {
-	if !runInNamespaces(t, "dnsmasq") {
+	if !runInNamespaces(t, "dnsmasq", "node") {
 		return
 	}
 	a := startDNSSetup(t, "127.0.0.1:8600", "nameserver 127.0.0.1\n", 1)
 	startDnsmasq(t, "127.0.0.1", "server="+upstreamDNSAddr+"\nstop-dns-rebind\nrebind-domain-ok=/example.net/\n"+manualSnippet(t, "dnsmasq"))
 	checkResolution(t, a)
+	if got := resolveInNode("files.example.net"); got != "192.0.2.9" {
+		t.Errorf("Node's lookup of an outside name = %q, want 192.0.2.9", got)
+	}
 	// With a limit of one record, glibc cannot reorder addresses in its own subnet, and no response
 	// is truncated.
 	mustRun(t, "ip", "addr", "add", "10.2.0.1/24", "dev", "lo")
@@ -217,6 +230,14 @@ func TestDNSNamesResolveThroughDnsmasq(t *testing.T) {
 	}
 }
 
+// unboundServer lets unbound run in a test's namespaces.
+const unboundServer = `server:
+    username: ""
+    chroot: ""
+    pidfile: ""
+    use-syslog: no
+    interface: 127.0.0.1`
+
 func TestDNSNamesResolveThroughUnbound(t *testing.T) {
 	if !runInNamespaces(t, "dnsmasq", "unbound") {
 		return
@@ -224,12 +245,7 @@ func TestDNSNamesResolveThroughUnbound(t *testing.T) {
 	a := startDNSSetup(t, "127.0.0.1:8600", "nameserver 127.0.0.1\n", 0)
 	// These strict settings expose mistakes in the server or in the manual's recipe. The trust
 	// anchor deliberately matches nothing.
-	startNameServer(t, `server:
-    username: ""
-    chroot: ""
-    pidfile: ""
-    use-syslog: no
-    interface: 127.0.0.1
+	startNameServer(t, unboundServer+`
     qname-minimisation-strict: yes
     harden-below-nxdomain: yes
     use-caps-for-id: yes
@@ -245,4 +261,31 @@ forward-zone:
 	if got := getent("ahosts", "files.service.peer"); !slices.Contains(got, "192.0.2.9") {
 		t.Errorf("lookup of an alias for an external name = %q, want 192.0.2.9", got)
 	}
+}
+
+// unbound doubles its timeout for a silent server, and blocks the server for 15 minutes when the
+// timeout reaches infra-cache-max-rtt. The test lowers that limit, so that this takes seconds
+// instead of four minutes.
+func TestUnboundResolvesAgainAfterTheAgentReturns(t *testing.T) {
+	if !runInNamespaces(t, "dnsmasq", "unbound") {
+		return
+	}
+	a := startDNSSetup(t, "127.0.0.1:8600", "nameserver 127.0.0.1\n", 0)
+	startNameServer(t, unboundServer+"\n    infra-cache-max-rtt: 3000\n"+manualSnippet(t, "unbound"), "unbound", "-d", "-c")
+	resolves := func() bool {
+		m, _, err := (&mdns.Client{Timeout: time.Second}).Exchange(new(mdns.Msg).SetQuestion("web.service.peer.", mdns.TypeA), "127.0.0.1:53")
+		return err == nil && len(m.Answer) == 1
+	}
+	testenv.Eventually(t, "web resolves", resolves)
+	if err := a.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if testenv.Poll(20*time.Second, 100*time.Millisecond, resolves) {
+		t.Fatal("web resolves while the agent is stopped, want no answer")
+	}
+	start(t, func(c *agent.Config) {
+		c.DNS.Addr = "127.0.0.1:8600"
+		c.Services = []agent.ServiceConfig{{Name: "web", Port: 80, Addr: "10.1.0.1"}}
+	})
+	testenv.Eventually(t, "web resolves again", resolves)
 }
