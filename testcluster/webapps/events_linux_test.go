@@ -77,8 +77,8 @@ func TestWebExampleKeepsServingDuringFaults(t *testing.T) {
 	})
 }
 
-// The PID file is missing, so the reload fails. The old workers must return to the rotation.
-func TestFailedReloadEndsItsDrain(t *testing.T) {
+// The PID file is missing, so the reload fails. The old workers must stay in rotation.
+func TestFailedReloadLeavesNoDrain(t *testing.T) {
 	slow.Full(t)
 	testcluster.Namespaces(t, func(w *testcluster.World) {
 		s := startSite(w)

@@ -24,8 +24,8 @@ import (
 type service struct{ name, port, start, reload string }
 
 var (
-	fastapi  = service{name: "fastapi", port: "8001", start: "gunicorn app", reload: "peer drain"}
-	express  = service{name: "express", port: "8002", start: "pm2-runtime", reload: "pm2 reload"}
+	fastapi  = service{name: "fastapi", port: "8001", start: "gunicorn app", reload: "pid="}
+	express  = service{name: "express", port: "8002", start: "pm2-runtime", reload: "timeout 2m pm2 reload"}
 	services = []service{fastapi, express}
 )
 
@@ -77,10 +77,14 @@ func requirePrograms(t testing.TB, programs ...string) {
 // startSite starts three hosts that run both services, with env added to the applications'
 // environment.
 func startSite(w *testcluster.World, env ...string) *site {
+	return startHosts(w, 3, env)
+}
+
+func startHosts(w *testcluster.World, count int, env []string) *site {
 	requirePrograms(w.TB, "redis-server", "gunicorn", "pm2")
 	s := &site{World: w, data: w.TempDir()}
 	var seeds []string
-	for i := range 3 {
+	for i := range count {
 		node := w.Start(testcluster.Spec{Name: fmt.Sprint("web", i), Redis: true, Join: seeds, Env: []string{"PEER_DNS_ADDR=" + dnsAddr}})
 		seeds = append(seeds, node.Addr())
 		h := &host{Node: node, w: w, dir: testenv.ShortDir(w.TB), env: env, servers: map[service]server{}}
@@ -116,11 +120,12 @@ func (h *host) install(data string) {
 	})
 }
 
-// readmeLine returns the first line of the README in dir that begins with prefix.
+// readmeLine returns the first line of the README in dir that begins with prefix. A line continues
+// after "&&".
 func readmeLine(t testing.TB, dir, prefix string) string {
 	readme, err := os.ReadFile(filepath.Join(dir, "README.md"))
 	must(t, err)
-	line := regexp.MustCompile(`(?m)^` + prefix + `.*`).Find(readme)
+	line := regexp.MustCompile(`(?m)^` + prefix + `(.*&&\n)*.*`).Find(readme)
 	if line == nil {
 		t.Fatalf("no line of the README begins with %q", prefix)
 	}

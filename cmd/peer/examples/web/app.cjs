@@ -76,12 +76,16 @@ app.use(unavailable);
 async function runSchedule(signal) {
   while (!signal.aborted) {
     const period = Math.floor(Date.now() / PERIOD) + 1;
+    let started = false;
     try {
       await sleep(period * PERIOD - Date.now(), undefined, { signal });
       const options = { wait: JOB_WAIT, atLeast: JOB_AT_LEAST, atMost: HUNG_AFTER, signal };
-      await agent.lock("express/job", options, () => record("job", period));
+      await agent.lock("express/job", options, () => {
+        started = true;
+        return record("job", period);
+      });
     } catch (error) {
-      const anotherWasFirst = error instanceof LockTimeout;
+      const anotherWasFirst = error instanceof LockTimeout && !started;
       if (!anotherWasFirst && !signal.aborted) console.error("failed to run the job:", error);
     }
   }

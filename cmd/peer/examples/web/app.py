@@ -91,13 +91,15 @@ async def run_schedule() -> None:
     while True:
         period = int(time.time() // PERIOD) + 1
         await asyncio.sleep(period * PERIOD - time.time())
+        started = False
         try:
             async with agent.lock("fastapi/job", wait=JOB_WAIT, at_least=JOB_AT_LEAST, at_most=HUNG_AFTER):
+                started = True
                 record("job", period)
-        except LockTimeout:
-            pass  # another worker was first
-        except Exception:
-            log.exception("failed to run the job")
+        except Exception as error:
+            another_was_first = isinstance(error, LockTimeout) and not started
+            if not another_was_first:
+                log.exception("failed to run the job")
 
 
 async def lead(lock: AsyncLock) -> None:
