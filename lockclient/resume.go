@@ -39,6 +39,9 @@ func Resumable(secret string) Option {
 // Resume never takes a free lock. If the hold has ended, or has another secret, the error wraps
 // ErrNotHeld. After any other error the hold lasts at least as long as before, but its former
 // holder may have lost it: call Resume again.
+//
+// Resume is exempt from the pause of Config.MajorityOf, like a renewal. So forget the secret before
+// Release: a replica that missed the release and the next grant would give the hold back.
 func (c *Client) Resume(ctx context.Context, name, secret string) (*Lock, error) {
 	if err := checkName(name); err != nil {
 		return nil, fmt.Errorf("resume lock: %w", err)
