@@ -241,9 +241,6 @@ func (h Holder) String() string {
 	} else if h.Command != "" {
 		s += " (" + h.Command + ")"
 	}
-	if h.Finished {
-		s += ", which has finished"
-	}
 	return s
 }
 

@@ -68,3 +68,11 @@ func APIHolder(h lockclient.Holder) *api.LockHolder {
 	}
 	return out
 }
+
+// DescribeHolder describes h for somebody who waits for its lock.
+func DescribeHolder(h lockclient.Holder) string {
+	if h.Finished {
+		return h.String() + ", which has finished"
+	}
+	return h.String()
+}

@@ -29,7 +29,7 @@ func lockError(name string, err error) error {
 	case errors.As(err, &held):
 		text := fmt.Sprintf("other clients are waiting for lock %q", name)
 		if held.Holder.Node != "" {
-			text = fmt.Sprintf("lock %q is held by %s", name, held.Holder)
+			text = fmt.Sprintf("lock %q is held by %s", name, lockinfo.DescribeHolder(held.Holder))
 		}
 		out := api.KindLockHeld.Problem(text, "wait for it with wait_ms, or with …/hold")
 		out.Holder = lockinfo.APIHolder(held.Holder)
@@ -91,7 +91,7 @@ func waitTimeoutProblem(name string, wait time.Duration, held *lockclient.HeldEr
 	p := api.KindLockHeld.Problem(text, "wait longer with wait_ms, or with …/hold")
 	p.Holder = lockinfo.APIHolder(held.Holder)
 	if p.Holder != nil {
-		p.Detail += fmt.Sprintf("; it is held by %s", held.Holder)
+		p.Detail += fmt.Sprintf("; it is held by %s", lockinfo.DescribeHolder(held.Holder))
 	}
 	if held.Position > 0 {
 		p.Detail += fmt.Sprintf("; this request was number %d in its queue", held.Position)

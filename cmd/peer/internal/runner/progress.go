@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/sdnotify"
+	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -39,7 +40,7 @@ func (p progress) Waiting(position int, holder lockclient.Holder) {
 	if p.isShard || !output.IsTerminal(p.spec.Out.Stderr) {
 		return
 	}
-	p.spec.Out.Note("%s is held by %s; %s in line", output.Cell(p.name), output.Cell(holder.String()), ordinal(position))
+	p.spec.Out.Note("%s is held by %s; %s in line", output.Cell(p.name), output.Cell(lockinfo.DescribeHolder(holder)), ordinal(position))
 }
 
 // runsUnder reports whether this process descends from the COMMAND that holder runs under the lock.
