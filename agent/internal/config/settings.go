@@ -152,7 +152,7 @@ var Settings = []Setting{
 	{Path: "redis.prefix", Help: "prefix every Redis key with `TEXT`", Default: "peer:", Check: checkRedisPrefix},
 	{
 		Path: "redis.majority_of",
-		Help: "keep locks exclusive through a failover among `N` Redis servers, counting the primary; use the same value on all hosts", Default: "0", Check: checkNotNegative,
+		Help: "keep locks exclusive through a failover among `N` Redis servers, primary included; set on all hosts", Default: "0", Check: checkNotNegative,
 	},
 	{Path: "redis.wait_replicas", Flag: "wait-replicas", Help: "grant a lock only when `N` Redis replicas have it", Default: "0", Check: checkNotNegative},
 	{
