@@ -76,7 +76,7 @@ var importRules = []struct {
 		"cluster's packages apart",
 		"a package below cluster/internal imports neither cluster nor a package beside it, apart from text and the plain values of core and wire, and the seeds and refusals that join takes from address and port: cluster joins them, and each is understood and tested without the others",
 		func(e importEdge) bool {
-			return e.inDir("cluster/internal") && e.imports(module) && !e.importsOwn(path.Dir(e.file), "cluster/internal/text", "cluster/internal/core", "cluster/internal/wire", "internal/hint", "internal/naming", "internal/neterr", "internal/secret", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster")) &&
+			return e.inDir("cluster/internal") && e.imports(module) && !e.importsOwn(path.Dir(e.file), "cluster/internal/text", "cluster/internal/core", "cluster/internal/wire", "internal/hint", "internal/naming", "internal/neterr", "internal/secret", "internal/segment", "internal/sandbox") && !(e.inTestFile() && e.importsOwn("testcluster")) &&
 				!(e.inDir("cluster/internal/join") && e.importsOwn("cluster/internal/address", "cluster/internal/port"))
 		},
 	},

@@ -4,7 +4,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // Requests on the same connection may carry different PIDs. Each PID is translated separately.

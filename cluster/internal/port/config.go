@@ -6,6 +6,7 @@ import (
 	"net/netip"
 
 	"github.com/hashicorp/go-hclog"
+
 	"github.com/peerhq/peer/internal/segment"
 )
 

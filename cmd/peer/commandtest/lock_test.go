@@ -135,7 +135,7 @@ func TestLockPassesStdinArgumentsAndEnvironmentToCommand(t *testing.T) {
 		if !strings.Contains(p.out.String(), "MY_PASSWORD=mine\n") {
 			t.Error("MY_PASSWORD is missing from COMMAND's environment, want it passed on")
 		}
-		if p.errOut.String() != "peer lock: warning: the variable PEER_REDIS_PASSWORD sets nothing; did you mean PEER_REDIS_PASSWORD_FILE?\nerr\n" {
+		if p.errOut.String() != "peer lock: warning: the variable PEER_REDIS_PASSWORD sets nothing; did you mean PEER_REDIS_PASSWORD_FILE? Put the value into a private file, and name that file there\nerr\n" {
 			t.Errorf("stderr = %q, want the PEER_REDIS_PASSWORD warning and then COMMAND's line", &p.errOut)
 		}
 	}
