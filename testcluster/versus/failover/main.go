@@ -28,6 +28,11 @@ func main() {
 	if *rounds < 1 || !slices.Contains([]string{"", "cost", "faults"}, *only) {
 		log.Fatal("want -n of at least 1, and -only cost or -only faults")
 	}
+	for _, program := range []string{"peer", "redis-server", "redis-cli", "consul"} {
+		if _, err := exec.LookPath(program); err != nil {
+			log.Fatal(err)
+		}
+	}
 	if os.Getpid() != 1 {
 		log.Fatal(enterNamespaces())
 	}
