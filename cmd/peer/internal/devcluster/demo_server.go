@@ -21,10 +21,14 @@ type demoServer struct {
 	responses sync.Map // maps a port (int) to its response body (string)
 }
 
+// maxPortSearches is high because closed connections keep their ports for a minute, so that few ranges
+// are free on a busy host.
+const maxPortSearches = 2000
+
 // startDemoServer serves HTTP on n consecutive loopback ports.
 func startDemoServer(n int) (*demoServer, error) {
 	listeners, err := listenConsecutive(n)
-	for try := 1; err != nil && try < 20; try++ { // one of the ports was in use
+	for try := 1; err != nil && try < maxPortSearches; try++ { // one of the ports was in use
 		listeners, err = listenConsecutive(n)
 	}
 	if err != nil {
