@@ -205,6 +205,10 @@ func TestMonitoringCrontabLineMailsOnlyAboutProblems(t *testing.T) {
 		{"job failed and runs again", func(t *testing.T, h host) {
 			runJob(t, h, "26h", "false")
 			peerLock(t, h.redis, "--expect", "26h", "nightly", "--", "sleep", "600").start()
+			testenv.Eventually(t, "the agent sees the second run", func() bool {
+				_, status, _ := runInProcess(t, nil, "status", "--addr", h.api)
+				return strings.Contains(status, "running again")
+			})
 		}, "the job nightly has failed: it is running again"},
 		{"job missed", func(t *testing.T, h host) { runJob(t, h, "1s", "true") }, "the job nightly is overdue"},
 		{"agent down", func(_ *testing.T, h host) { _ = h.Process.Kill(); h.code() }, "connection refused"},
