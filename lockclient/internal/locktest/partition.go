@@ -68,7 +68,7 @@ func (n *Network) Reconnect(h Host) {
 
 // Expose places the server at addr on the host h, and returns the address at which hosts reach it.
 func (n *Network) Expose(h Host, addr string) string {
-	l := Must[net.Listener](n.t)(net.Listen("tcp", FreeAddr(n.t, false)))
+	l := Must[net.Listener](n.t)(net.Listen("tcp", "127.0.0.1:0"))
 	context.AfterFunc(n.lifetime, func() { l.Close() })
 	n.wg.Go(func() {
 		for {
