@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-// The guarantees for holders, as worded in the manual.
+// The guarantees for holders, as worded in the README.
 const (
 	keepTheLock    = "keep the lock"
 	loseByDeadline = "lose it, and stop before the next holder starts"
@@ -427,8 +427,8 @@ func commandsSoFar(d *deployment) int {
 	return n
 }
 
-// The manual's table of faults has exactly the rows that TestGuaranteesHoldForEveryFaultLockModeAndTopology tests.
-func TestManualListsExactlyTheTestedGuarantees(t *testing.T) {
+// The README's table of faults has exactly the rows that TestGuaranteesHoldForEveryFaultLockModeAndTopology tests.
+func TestReadmeListsExactlyTheTestedGuarantees(t *testing.T) {
 	var want strings.Builder
 	for _, g := range guarantees {
 		newRequest := "is served"
@@ -437,8 +437,8 @@ func TestManualListsExactlyTheTestedGuarantees(t *testing.T) {
 		}
 		fmt.Fprintf(&want, "| %s | %s | %s | %s |\n", g.fault, g.holders, g.waiters, newRequest)
 	}
-	page := string(locktest.Must[[]byte](t)(os.ReadFile("../../cmd/peer/manual/outages.md")))
+	page := string(locktest.Must[[]byte](t)(os.ReadFile("../README.md")))
 	if !strings.Contains(page, "|---|\n"+want.String()+"\n") {
-		t.Errorf("outages.md lacks this table:\n%s", &want)
+		t.Errorf("lockclient/README.md lacks this table:\n%s", &want)
 	}
 }
