@@ -203,6 +203,11 @@ func TestManualListsTheExportedMetrics(t *testing.T) {
 		c.Redis.URL = "redis://" + r.Addr()
 		c.Consul.Addr = "127.0.0.1:0"
 		c.DNS.Addr = "127.0.0.1:0"
+	})
+	// One metric needs redis.majority_of. That takes a second agent, because it finds this new Redis
+	// paused, and does not read the history during the pause.
+	withMajority := startAgent(t, "b", func(c *agent.Config) {
+		c.Redis.URL = "redis://" + r.Addr()
 		c.Redis.MajorityOf = 1
 	})
 	// The agent exports metrics about job runs only after a run has been recorded, so record one.
@@ -220,15 +225,17 @@ func TestManualListsTheExportedMetrics(t *testing.T) {
 	}
 	var body []byte
 	// Likewise, request metrics appear only after the agent has served a request.
-	for _, url := range []string{a.ConsulAddr() + "/v1/status/leader", a.HTTPAddr() + "/metrics", a.HTTPAddr() + "/metrics"} {
+	for _, url := range []string{a.ConsulAddr() + "/v1/status/leader", withMajority.HTTPAddr() + "/metrics", a.HTTPAddr() + "/metrics", a.HTTPAddr() + "/metrics"} {
 		res, err := http.Get("http://" + url)
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer res.Body.Close()
-		if body, err = io.ReadAll(res.Body); err != nil {
+		part, err := io.ReadAll(res.Body)
+		if err != nil {
 			t.Fatal(err)
 		}
+		body = append(append(body, part...), '\n')
 	}
 	names := func(text, pattern string) []string {
 		var out []string
