@@ -151,7 +151,9 @@ watch web --once -- env
 lock --at-most 1m --stop-timeout 1m x -- env
 lock --at-most 1ms x -- sleep 60
 job --at-least 1h --at-most 1m --expect 26h nightly -- env
-job --at-least 1h nightly -- false`
+job --at-least 1h nightly -- false
+lock --stop-signal INT --at-most 1m x -- env
+job --stop-signal INT --at-least 1h hourly -- env`
 
 // shardScript runs after script, while the agent's host owns both shards of mail.
 const shardScript = `shards -o json

@@ -86,6 +86,7 @@ func TestRecord(t *testing.T) {
 	recordConfig(t, p, dir)
 	recordDataDir(t, p, dir)
 	recordRedis(t, p, dir)
+	recordTerm(t, p, dir)
 	for part, d := range parts {
 		t.Run(part, func(t *testing.T) {
 			describe := d.prepare(t, p)

@@ -19,7 +19,7 @@ type sample struct{ pattern, yaml, variable string }
 // The first sample that matches is used.
 var samples = []sample{
 	{`(_after|_grace|_start)$`, "1h2m3s", "1h2m3s"},
-	{`_(waiters|replicas|limit)$`, "7", "7"},
+	{`_(waiters|replicas|limit|of)$`, "7", "7"},
 	{`(insecure|pprof|require_redis|ephemeral)$`, "true", "true"},
 	{`history$`, "false", "false"},
 	{`(addr|bind|advertise)$`, "127.0.0.1:7", "127.0.0.1:7"},

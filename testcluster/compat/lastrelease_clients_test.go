@@ -66,6 +66,7 @@ var clientTests = []struct {
 			"TestJobKeepsTheLockByExtendingItsTimeLimit",
 		),
 	},
+	{"majority_test.go", nil, inEveryClient("TestHolderStopsWithoutAMajorityAndNextOneOutlastsThePause")},
 	{"report_test.go", nil, inBothLanguages("TestRecipeReportsEachInstanceOfAHostSeparately", "TestAllInstancesAreOfferedIfAllFail")},
 	{
 		"period_test.go",
@@ -73,6 +74,7 @@ var clientTests = []struct {
 		inBothLanguages(
 			"TestPeriodicRecipeRunsOnceAcrossARedisRestart",
 			"TestPeriodicRecipeLogsARedisOutageAndContinues",
+			"TestPeriodicRecipeLogsALockTimeoutInsideTheJob",
 			"TestSchedulerRecipeStopsWhenItsLockIsLost",
 			"TestSchedulerRecipeResumesAfterARedisOutage",
 		),

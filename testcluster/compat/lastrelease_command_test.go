@@ -46,6 +46,7 @@ var ciTests = []string{
 	"TestHolderNoticesForcedReleaseAfterAnAgentRestart",
 	"TestDirectAndAgentLocksShareOneSlotLimitAndQueue",
 	"TestSIGTERMToAJobStopsItsDaemons",
+	"TestStopSignalReachesOnlyTheMainProcessOfAJob",
 	"TestElectRunsCandidatesOneAtATime",
 	"TestElectRebalancesShardsWithOneWorkerPerShard",
 	"TestElectRejectsInvalidFlags",

@@ -181,8 +181,9 @@ const heldLock = "a{b}%/é c"
 
 // A redisDump is a snapshot of the data in Redis.
 type redisDump struct {
-	Time     time.Time
-	Commands [][]string
+	Time          time.Time
+	ReplicationID string `json:",omitempty"` // only in the dump of recordTerm
+	Commands      [][]string
 }
 
 // recordRedis saves the Redis keys for a held lock with two waiters, a lock kept by --at-least, a
@@ -211,7 +212,11 @@ func recordRedis(t *testing.T, p peer, release string) {
 		recordRuns(t, p, a, env)
 	}
 	recordHostPID(t, p, a)
+	dumpRedis(t, addr).write(t, release)
+}
 
+// dumpRedis returns all data of the server at addr.
+func dumpRedis(t *testing.T, addr string) redisDump {
 	ctx := t.Context()
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
 	dump := redisDump{Time: time.Now().UTC()}
@@ -236,11 +241,22 @@ func recordRedis(t *testing.T, p peer, release string) {
 			add("PEXPIRE", key, fmt.Sprint(ttl.Milliseconds()))
 		}
 	}
-	text, err := json.MarshalIndent(dump, "", "\t")
+	return dump
+}
+
+func (d redisDump) write(t *testing.T, dir string) {
+	text, err := json.MarshalIndent(d, "", "\t")
 	if err != nil {
 		t.Fatal(err)
 	}
-	writeFile(t, filepath.Join(release, "redis.json"), string(text)+"\n")
+	writeFile(t, filepath.Join(dir, "redis.json"), string(text)+"\n")
+}
+
+func readDump(t *testing.T, dir string) (dump redisDump) {
+	if err := json.Unmarshal([]byte(readFile(t, filepath.Join(dir, "redis.json"))), &dump); err != nil {
+		t.Fatal(err)
+	}
+	return dump
 }
 
 // recordHostPID holds a lock from another pid namespace, which needs root. In version 2 of the lock
@@ -306,15 +322,16 @@ func (a *agent) metricsWithRuns() (text string) {
 // was taken. As a result, no waiter has expired, and the next fence is derived from the stored
 // fence rather than from the clock.
 func restoreRedis(t *testing.T, release string) (addr string) {
-	var dump redisDump
-	if err := json.Unmarshal([]byte(readFile(t, filepath.Join(release, "redis.json"))), &dump); err != nil {
-		t.Fatal(err)
-	}
+	return readDump(t, release).restore(t, -time.Minute).Addr()
+}
+
+// restore loads d into a Redis server whose clock is frozen at the time of the dump plus offset.
+func (d redisDump) restore(t *testing.T, offset time.Duration) *miniredis.Miniredis {
 	server := miniredis.RunT(t)
-	server.SetTime(dump.Time.Add(-time.Minute))
+	server.SetTime(d.Time.Add(offset))
 	rdb := redis.NewClient(&redis.Options{Addr: server.Addr()})
 	defer rdb.Close()
-	for _, command := range dump.Commands {
+	for _, command := range d.Commands {
 		var args []any
 		for _, arg := range command {
 			args = append(args, arg)
@@ -323,7 +340,7 @@ func restoreRedis(t *testing.T, release string) (addr string) {
 			t.Fatal(err)
 		}
 	}
-	return server.Addr()
+	return server
 }
 
 func describeStored(t *testing.T, p peer, release string) facts {
@@ -338,7 +355,7 @@ func describeStored(t *testing.T, p peer, release string) facts {
 	f.addHistory(a)
 	for _, lock := range list(at(a.await("GET /v1/locks").json, "locks")) {
 		subject := fmt.Sprint("lock ", at(lock, "name"))
-		f.addValues(subject, lock, "fence", "ttl_ms", "holder.node", "holder.pid", "holder.host_pid", "holder.command", "holder.since")
+		f.addValues(subject, lock, "fence", "ttl_ms", "holder.node", "holder.pid", "holder.host_pid", "holder.command", "holder.since", "holder.finished")
 		for _, holder := range list(at(lock, "holders")) {
 			f.addValues(fmt.Sprint(subject, " holder ", at(holder, "pid")), holder, "node", "command", "fence", "since")
 		}
@@ -379,6 +396,7 @@ func describeStored(t *testing.T, p peer, release string) facts {
 	}
 	f.addVersion2(t, a, dir)
 	f.addVersion3(a)
+	f.addTerm(t, p, release)
 	return f
 }
 

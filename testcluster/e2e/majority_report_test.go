@@ -181,10 +181,11 @@ func TestElectionWithALongTTLIsPausedRatherThanBroken(t *testing.T) {
 	})
 }
 
+// v0.13.0 is the last release without redis.majority_of.
 func TestDoctorCountsAnOlderReleaseAsMajorityOfZero(t *testing.T) {
-	slow.Test(t)
+	slow.Full(t)
 	t.Parallel()
-	binary := testcluster.LastRelease().Binary(t)
+	binary := testcluster.Releases[12].Binary(t)
 	testcluster.Processes(t, func(w *World) {
 		w.StartRedis()
 		old := w.Start(testcluster.Spec{Name: "old", Binary: binary, Redis: true})

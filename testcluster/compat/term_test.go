@@ -1,0 +1,79 @@
+package compat_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+	"github.com/alicebob/miniredis/v2/server"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+const (
+	majorityConfig = "redis: {majority_of: 3}"
+	majorityDir    = "majority" // in a release's testdata, since v0.14.0
+	termKey        = "peer:term"
+)
+
+// recordTerm saves the key in which an agent with redis.majority_of records the current primary.
+func recordTerm(t *testing.T, p peer, release string) {
+	addr := testredis.StartReplicated(t).Addr()
+	p.start(t, p.agentDir(t, majorityConfig), "a", storedIP, "--redis", "redis://"+addr)
+	rdb := redis.NewClient(&redis.Options{Addr: addr})
+	defer rdb.Close()
+	if !eventually(func() bool { return rdb.Get(t.Context(), termKey).Val() != "" }) {
+		t.Fatalf("the agent has not written %s", termKey)
+	}
+	dump := dumpRedis(t, addr)
+	dump.ReplicationID = rdb.InfoMap(t.Context(), "replication").Item("Replication", "master_replid")
+	dump.write(t, filepath.Join(release, majorityDir))
+}
+
+// addTerm adds how an agent reads the release's term, and what it writes after a failover. Releases
+// share the key, so one that wrote another format would pause the locks of the others.
+func (f facts) addTerm(t *testing.T, p peer, release string) {
+	dir := filepath.Join(release, majorityDir)
+	if _, err := os.Stat(dir); err != nil {
+		return // a release before v0.14.0
+	}
+	dump := readDump(t, dir)
+	for situation, id := range map[string]string{"on the same primary": dump.ReplicationID, "after a failover": strings.Repeat("f", 40)} {
+		// The stored term is a minute old, so it pauses only the locks with a longer time to live.
+		primary := dump.restore(t, time.Minute)
+		actAsPrimary(primary, id)
+		a := p.start(t, p.agentDir(t, majorityConfig), "a", storedIP, "--redis", "redis://"+primary.Addr())
+		a.await("GET /v1/locks")
+		for _, request := range []string{`short {"wait_ms":0,"ttl_ms":30000}`, `long {"wait_ms":0,"ttl_ms":300000}`} {
+			subject := "taking a lock " + situation + ": " + request
+			got := a.ask("POST /v1/locks/" + request)
+			f.add(subject, fmt.Sprint("status ", got.status))
+			f.addValues(subject, got.json, "redis.cause")
+		}
+		term, _ := primary.Get(termKey) // a missing key shows up as a lost fact
+		f.add("term "+situation, term)
+		a.kill()
+	}
+}
+
+// actAsPrimary makes m report the replication id, and two replicas that confirm every write.
+func actAsPrimary(m *miniredis.Miniredis, id string) {
+	m.Server().SetPreHook(func(c *server.Peer, command string, _ ...string) (answered bool) {
+		switch command {
+		case "INFO":
+			c.WriteBulk("role:master\r\nconnected_slaves:2\r\nmaster_replid:" + id + "\r\n" +
+				"slave0:ip=192.0.2.1,port=6379,state=online,offset=1,lag=0\r\n" +
+				"slave1:ip=192.0.2.2,port=6379,state=online,offset=1,lag=0\r\n")
+		case "WAIT":
+			c.WriteInt(2)
+		default:
+			return false
+		}
+		return true
+	})
+}
