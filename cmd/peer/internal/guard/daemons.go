@@ -29,6 +29,41 @@ func newSessions(command int) sessions {
 // sparesDaemons reports whether the guard needs to tell daemons from the job.
 func (s *supervisor) sparesDaemons() bool { return subreaper && !s.cmd.All && !s.stopDaemons }
 
+// mustDivideSessions reports whether a planned stop has yet to decide which daemons it spares.
+func (s *supervisor) mustDivideSessions() bool {
+	return subreaper && !s.cmd.All && s.graceful && s.stopDaemons
+}
+
+// spareLaterDaemons follows the first signal of a planned stop. Every session that began before that
+// signal must end, and later ones may become daemons. listed is the result of the search before the
+// signal, and pidAtSignal is what lastPID returned just before it. spareLaterDaemons returns the
+// processes of the sessions that began in between, except for the jobs of inner guards.
+func (s *supervisor) spareLaterDaemons(listed []process, pidAtSignal int) (late []process) {
+	if !s.mustDivideSessions() {
+		return nil
+	}
+	s.searchUntilDeadline(func() {
+		tree := descendants(0)
+		missed := s.sessions.termSent(tree, listed, pidRange{after: pidAtSignal, last: lastPID()})
+		s.stopDaemons = false
+		late = slices.DeleteFunc(withoutInnerJobs(tree), func(p process) bool { return !missed[p.session] })
+	})
+	return late
+}
+
+// spareDaemonsFromNow is spareLaterDaemons for a TERM that systemd has just sent to every process.
+func (s *supervisor) spareDaemonsFromNow() {
+	s.spareLaterDaemons(s.listBeforeStop(), lastPID())
+}
+
+// listBeforeStop returns the argument of spareLaterDaemons for a stop that needs no list of its own.
+func (s *supervisor) listBeforeStop() (listed []process) {
+	if s.mustDivideSessions() {
+		s.searchUntilDeadline(func() { listed = s.leftoversForTerm() })
+	}
+	return listed
+}
+
 // observeOrphans records the sessions that have detached. It reads all of /proc only if there may
 // be a new one.
 func (s *supervisor) observeOrphans() {
@@ -87,8 +122,8 @@ func (s *supervisor) leftoversForTerm() []process {
 	return slices.DeleteFunc(all, func(p process) bool { return p.dead || s.ownsGroup(p.group) })
 }
 
-// warnAboutDaemons names what a failed command leaves running, because a job whose wrapper was
-// killed unnoticed looks like a daemon.
+// warnAboutDaemons names what a failed command or a planned stop leaves running, because part of the
+// job can look like a daemon: one whose wrapper was killed unnoticed, or a task started during the stop.
 func (s *supervisor) warnAboutDaemons() {
 	if left := processesOutsideJob(s.job); len(left) > 0 {
 		s.stderr.print("detached from COMMAND and still running: " + nameProcesses(left) + "; see `peer help locking`")

@@ -23,8 +23,8 @@
 //
 // If the command ends without such a stop, the guard stops what it has left, except its daemons. A
 // daemon is a session that has lost its parent before a signal interrupted the job. The guard names
-// on standard error what it stops in other sessions, and the daemons of a command that has failed.
-// A planned stop ends the daemons that exist when it begins, and spares those that detach later.
+// on standard error what it stops in other sessions, and the daemons that a failed command or a planned
+// stop leaves. A planned stop ends every session that began before its TERM, and spares later daemons.
 //
 // With Config.Hold or Config.Conn, the guard also releases the lock when the holder is dead and
 // nothing of the command is left, so that the next holder does not have to wait for the lease. It

@@ -13,13 +13,28 @@ type process struct {
 	dying                       bool   // dead, or about to die of a signal
 }
 
+// A pidRange holds the process IDs that the kernel has assigned between two calls of lastPID. The ID of
+// a session is that of the process that began it, so the range tells which sessions are that recent.
+type pidRange struct{ after, last int }
+
+// excludes reports whether pid is known to be outside the range. IDs wrap around at pid_max.
+func (r pidRange) excludes(pid int) bool {
+	switch {
+	case r.after == 0 || r.last == 0:
+		return false
+	case r.last < r.after:
+		return r.last < pid && pid <= r.after
+	}
+	return pid <= r.after || pid > r.last
+}
+
 type sessionState int
 
 const (
 	unseen      sessionState = iota
 	attached                 // a chain of parents connects it to the command's session
 	detached                 // a daemon: that chain has ended without a signal
-	interrupted              // it ends with the command, because a signal came while it was attached, or a planned stop began
+	interrupted              // it ends with the command, because a signal came while it was attached, or it began before the TERM of a planned stop
 )
 
 // sessions tells the command's daemons from the parts of its job that run in other sessions, as
@@ -62,10 +77,20 @@ func (s *sessions) commandSignalled(tree []process) {
 	s.interrupt(tree, func(p process) bool { return s.isCommands(p.session) })
 }
 
-// stopBegan records the start of a planned stop, which ends every session that exists, daemons too. A
-// daemon that detaches later is usually a service that the job's cleanup has restarted, and is spared.
-func (s *sessions) stopBegan(tree []process) {
-	s.interrupt(tree, func(process) bool { return true })
+// termSent records the TERM of a planned stop, which ends every session that began before it, daemons
+// too. A daemon that detaches later is usually a service that the job's cleanup has restarted, and is
+// spared. listed are the processes that were found before TERM, and later are the process IDs assigned
+// since TERM. It returns the sessions that must end but were not listed.
+func (s *sessions) termSent(tree, listed []process, later pidRange) (missed map[int]bool) {
+	known := make(map[int]bool)
+	for _, p := range listed {
+		known[p.session] = true
+		s.states[p.session] = interrupted
+	}
+	s.states[s.command] = interrupted
+	return s.interrupt(tree, func(p process) bool {
+		return !known[p.session] && !s.isCommands(p.session) && later.excludes(p.session)
+	})
 }
 
 // cleanupTimedOut records that a planned stop is about to end with KILL, which includes the sessions

@@ -4,6 +4,7 @@ package guard
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -35,7 +36,7 @@ func TestChildSessionsEndWithTheCommandButDaemonsSurvive(t *testing.T) {
 		events := map[string]func([]process){
 			"observe":   s.observe,
 			"signalled": s.commandSignalled,
-			"stop":      s.stopBegan,
+			"stop":      func(tree []process) { s.termSent(tree, tree, pidRange{}) },
 			"timeout":   s.cleanupTimedOut,
 			"killed":    s.commandKilled,
 			"orphan":    func(tree []process) { s.orphanKilled(tree, 5) },
@@ -43,14 +44,7 @@ func TestChildSessionsEndWithTheCommandButDaemonsSurvive(t *testing.T) {
 		var tree []process
 		for _, step := range tt.steps {
 			words := strings.Fields(step)
-			tree = nil
-			for _, word := range words[1:] {
-				p := process{dying: strings.HasSuffix(word, "z")}
-				if _, err := fmt.Sscanf(word, "%d<%d/%d", &p.pid, &p.parent, &p.session); err != nil {
-					t.Fatal(err)
-				}
-				tree = append(tree, p)
-			}
+			tree = parseTree(t, words[1:])
 			events[words[0]](tree)
 		}
 		var got []int
@@ -61,6 +55,49 @@ func TestChildSessionsEndWithTheCommandButDaemonsSurvive(t *testing.T) {
 		}
 		if !slices.Equal(got, tt.want) {
 			t.Errorf("%s: PIDs that end with the command = %v, want %v", name, got, tt.want)
+		}
+	}
+}
+
+func parseTree(t *testing.T, words []string) (tree []process) {
+	for _, word := range words {
+		p := process{dying: strings.HasSuffix(word, "z")}
+		if _, err := fmt.Sscanf(word, "%d<%d/%d", &p.pid, &p.parent, &p.session); err != nil {
+			t.Fatal(err)
+		}
+		tree = append(tree, p)
+	}
+	return tree
+}
+
+// The search before TERM has found the task 40. The tree is the one just after TERM.
+func TestPlannedStopEndsEverySessionThatBeganBeforeTERM(t *testing.T) {
+	for name, tt := range map[string]struct {
+		tree           string
+		later          pidRange
+		missed, spared []int
+	}{
+		"a task starts after the search":    {"40<2/40 50<2/50", pidRange{50, 50}, []int{50}, nil},
+		"that task starts another":          {"50<1/50 60<50/60", pidRange{50, 60}, []int{50, 60}, nil},
+		"that task has forked twice":        {"60<1/50", pidRange{50, 60}, []int{50}, nil},
+		"a cleanup is starting a service":   {"2<1/0 40<2/40 51<2/51 52<40/52", pidRange{50, 60}, nil, []int{51, 52}},
+		"the IDs wrap around before TERM":   {"99<2/99 10<2/10 11<2/11", pidRange{10, 20}, []int{10, 99}, []int{11}},
+		"the IDs wrap around after TERM":    {"98<2/98 99<2/99 10<2/10", pidRange{98, 20}, []int{98}, []int{99, 10}},
+		"the kernel skips the old task":     {"40<2/40 41<2/41", pidRange{39, 41}, nil, []int{41}},
+		"the kernel does not report its ID": {"40<2/40 50<2/50", pidRange{}, nil, []int{50}},
+		"the command has its own session":   {"2<1/2", pidRange{50, 60}, nil, nil},
+	} {
+		s := sessions{guard: 1, command: 2, states: map[int]sessionState{}}
+		tree := parseTree(t, strings.Fields(tt.tree))
+		missed := slices.Sorted(maps.Keys(s.termSent(tree, parseTree(t, []string{"40<2/40"}), tt.later)))
+		var spared []int
+		for _, p := range tree {
+			if !s.endsWithCommand(p.session) {
+				spared = append(spared, p.pid)
+			}
+		}
+		if !slices.Equal(missed, tt.missed) || !slices.Equal(spared, tt.spared) {
+			t.Errorf("%s: sessions that still need TERM = %v, spared PIDs = %v; want %v, %v", name, missed, spared, tt.missed, tt.spared)
 		}
 	}
 }

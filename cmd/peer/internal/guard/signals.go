@@ -142,6 +142,7 @@ func (s *supervisor) sendDelayed() {
 			if sig == syscall.SIGTERM {
 				s.lastTermAt = s.unitSignalAt[sig]
 				s.groupsBeforeTerm = nil
+				s.spareDaemonsFromNow()
 			}
 		case clock() < at+int64(wait):
 		case sig == syscall.SIGTERM && !s.stopping && s.outerStopBegan():

@@ -184,7 +184,7 @@ func (s *supervisor) run(in *os.File) error {
 	if s.stopping && !s.graceful {
 		s.shutDownConn()
 	}
-	if s.commandFailed {
+	if s.commandFailed || s.graceful {
 		s.warnAboutDaemons()
 	}
 	s.stderr.flush() // before standard error is closed
@@ -418,11 +418,7 @@ func (s *supervisor) stopGracefully(kill int64, mainSignal syscall.Signal, signa
 	}
 	s.stopping = true
 	s.graceful = true
-	if s.sparesDaemons() {
-		s.searchUntilDeadline(func() { s.sessions.stopBegan(descendants(0)) })
-	} else {
-		s.stopDaemons = true
-	}
+	s.stopDaemons = true // until TERM is sent; see spareLaterDaemons
 	s.killAt = kill
 	s.sendReport(report{Kind: reportGracefulStop})
 	s.terminate(signalled)

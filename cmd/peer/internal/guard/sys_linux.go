@@ -148,6 +148,20 @@ func killDescendantsOf(child int) (killed []process) {
 	return killed
 }
 
+// lastPID returns the process ID that the kernel has assigned most recently, or 0 if the kernel lacks
+// CONFIG_CHECKPOINT_RESTORE. It makes few system calls, so that the result is still true on return.
+func lastPID() int {
+	fd, err := unix.Open("/proc/sys/kernel/ns_last_pid", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return 0
+	}
+	defer unix.Close(fd)
+	var text [16]byte
+	n, _ := unix.Read(fd, text[:])
+	pid, _ := strconv.Atoi(string(bytes.TrimSpace(text[:max(n, 0)])))
+	return pid
+}
+
 // startTime returns process.started for a running or zombie process, or 0 if there is none.
 func startTime(pid int) uint64 {
 	p, _ := readProcess(strconv.Itoa(pid))

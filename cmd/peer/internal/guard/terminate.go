@@ -14,7 +14,7 @@ import (
 //
 // It lists the processes before it signals any. A later search would also find what the command
 // starts in response to TERM, such as `timeout 5 cleanup`. A process that leaves the command's group
-// between the search and the signal gets only KILL.
+// between the search and the signal may get only KILL.
 func (s *supervisor) terminate(mayWait bool) {
 	defer s.signalCommand(syscall.SIGCONT) // a stopped process would not handle TERM
 	if mayWait && s.detectsUnitSignals() {
@@ -28,35 +28,43 @@ func (s *supervisor) terminate(mayWait bool) {
 	s.drainOwnSignals()
 	now := clock()
 	if s.unitReceived(syscall.SIGTERM, now) {
+		s.spareDaemonsFromNow()
 		return
 	}
 	if s.mainSignal != 0 {
 		s.signalMain()
 		return
 	}
-	var others []process
-	s.searchUntilDeadline(func() { others = s.leftoversForTerm() })
+	var listed []process
+	s.searchUntilDeadline(func() { listed = s.leftoversForTerm() })
+	others := slices.Clone(listed)
 	if s.graceful {
 		others = delegateStop(others)
 	}
 	groupHasTerm := s.lastTermAt != 0 && now-s.lastTermAt <= int64(s.cmd.Grace)
-	if groupHasTerm {
-		s.signalEach(slices.DeleteFunc(others, s.isCleanup), syscall.SIGTERM)
-		return
-	}
-	if s.cleaningUp && s.groupsAreRunning() {
+	if !groupHasTerm && s.cleaningUp && s.groupsAreRunning() {
 		s.sendReport(report{Kind: reportCleanup})
 	}
-	s.groupsBeforeTerm = nil
-	s.signalCommand(syscall.SIGTERM)
+	pidAtTerm := lastPID()
+	if groupHasTerm {
+		others = slices.DeleteFunc(others, s.isCleanup)
+	} else {
+		s.groupsBeforeTerm = nil
+		s.signalCommand(syscall.SIGTERM)
+	}
 	s.signalEach(others, syscall.SIGTERM)
+	late := s.spareLaterDaemons(listed, pidAtTerm)
+	s.signalEach(delegateStop(late), syscall.SIGTERM)
 }
 
 // signalMain asks the command's main process to stop, and leaves its children to it.
 func (s *supervisor) signalMain() {
 	s.mainSignalled = true
 	s.sendReport(report{Kind: reportMainSignalled, Signal: int(s.mainSignal)})
+	listed := s.listBeforeStop()
+	pidAtSignal := lastPID()
 	_ = syscall.Kill(s.pid, s.mainSignal)
+	s.spareLaterDaemons(listed, pidAtSignal)
 }
 
 // widenStop ends the main process's chance to stop its own children, and sends TERM to all processes

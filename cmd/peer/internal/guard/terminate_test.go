@@ -173,13 +173,15 @@ func TestPlannedStopSparesOnlyDaemonsThatDetachLater(t *testing.T) {
 	for name, c := range map[string]struct {
 		all         bool
 		timeout     time.Duration
+		mainSignal  syscall.Signal
 		then        func(g *guard.Guard, dir string)
 		wantService bool
 	}{
-		"the cleanup finishes": {false, time.Hour, exit, true},
-		"the cleanup hangs":    {false, 5 * time.Second, func(*guard.Guard, string) {}, true},
-		"the lock is lost":     {false, time.Hour, func(g *guard.Guard, _ string) { g.Stop(time.Now()) }, false},
-		"an election":          {true, 5 * time.Second, exit, false},
+		"the cleanup finishes": {false, time.Hour, 0, exit, true},
+		"a stop signal is set": {false, time.Hour, syscall.SIGTERM, exit, true},
+		"the cleanup hangs":    {false, 5 * time.Second, 0, func(*guard.Guard, string) {}, true},
+		"the lock is lost":     {false, time.Hour, 0, func(g *guard.Guard, _ string) { g.Stop(time.Now()) }, false},
+		"an election":          {true, 5 * time.Second, 0, exit, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if c.timeout != time.Hour {
@@ -188,7 +190,7 @@ func TestPlannedStopSparesOnlyDaemonsThatDetachLater(t *testing.T) {
 			t.Parallel()
 			g, dir := startWithoutTimeouts(t, restartingJob, c.all)
 			daemon := pidIn(t, dir+"/daemon")
-			g.StopAsPlanned(guard.PlannedStop{Timeout: c.timeout})
+			g.StopAsPlanned(guard.PlannedStop{Timeout: c.timeout, MainSignal: c.mainSignal})
 			service := pidIn(t, dir+"/service")
 			helper := pidIn(t, dir+"/helper")
 			c.then(g, dir)
