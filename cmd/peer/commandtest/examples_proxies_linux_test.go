@@ -1,6 +1,7 @@
 package commandtest
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -105,6 +106,16 @@ func TestExampleNginxCarriesLargeBodiesFromAPrivateDirectory(t *testing.T) {
 	}
 }
 
+// loadStreamModule returns the directive that enables stream blocks, if this nginx needs one.
+func loadStreamModule(nginx string) string {
+	build, _ := exec.Command(nginx, "-V").CombinedOutput()
+	modules := regexp.MustCompile(`--modules-path=(\S+).*--with-stream=dynamic`).FindSubmatch(build)
+	if modules == nil {
+		return ""
+	}
+	return fmt.Sprintf("load_module %s/ngx_stream_module.so; ", modules[1])
+}
+
 // A stream block rejects keepalive_timeout, which an upstream for HTTP needs.
 func TestReloadNginxScriptFeedsAStreamBlock(t *testing.T) {
 	slow.Full(t)
@@ -115,10 +126,7 @@ func TestReloadNginxScriptFeedsAStreamBlock(t *testing.T) {
 	script := copyExample(t, dir, "nginx/reload-nginx")
 	addr := freeAddr()
 	config := "pid nginx.pid; error_log stderr; events {} stream { include db.conf; server { listen " + addr + "; proxy_pass db; } }"
-	build, _ := exec.Command(nginx, "-V").CombinedOutput()
-	if modules := regexp.MustCompile(`--modules-path=(\S+).*--with-stream=dynamic`).FindSubmatch(build); modules != nil {
-		config = fmt.Sprintf("load_module %s/ngx_stream_module.so; %s", modules[1], config)
-	}
+	config = loadStreamModule(nginx) + config
 	for name, text := range map[string]string{"nginx.conf": config, "db.conf": "upstream db { server 127.0.0.1:9 down; }"} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)
@@ -142,5 +150,60 @@ func TestReloadNginxScriptFeedsAStreamBlock(t *testing.T) {
 			t.Fatalf("reload-nginx for the server %s: %v\n%s", name, err, out)
 		}
 		awaitBackends(t, addr, name)
+	}
+}
+
+// nginx rejects the keepalive_timeout in a stream upstream. The script must disable that line if it
+// is writing that upstream, and keep the line in any other.
+func TestReloadNginxScriptEditsOnlyTheRejectedUpstream(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	nginx := requireTool(t, "nginx")
+	requireTool(t, "jq")
+	for _, tt := range []struct {
+		name         string
+		stream, file string // the files that the stream block includes, and the script's argument
+		container    bool   // nginx reports paths that do not exist for the script
+		wantDisabled bool
+	}{
+		{name: "another file", stream: "db.conf", file: "web.conf"},
+		{name: "the end of the rejected name", stream: "tcp-web.conf", file: "web.conf"},
+		{name: "the same name in another directory", stream: "tcp/web.conf", file: "web.conf"},
+		{name: "another file in a container", stream: "tcp-web.conf", file: "web.conf", container: true},
+		{name: "the rejected file", stream: "tcp/db.conf", file: "tcp/db.conf", wantDisabled: true},
+		{name: "the rejected file through a link", stream: "tcp/db.conf", file: "link/db.conf", wantDisabled: true},
+		{name: "the rejected file in a container", stream: "db.conf", file: "db.conf", container: true, wantDisabled: true},
+		{name: "the first of two rejected files", stream: "db.conf mail.conf", file: "db.conf", wantDisabled: true},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			dir := t.TempDir()
+			if err := errors.Join(os.Mkdir(filepath.Join(dir, "tcp"), 0o700), os.Symlink("tcp", filepath.Join(dir, "link"))); err != nil {
+				t.Fatal(err)
+			}
+			includes := ""
+			for name := range strings.FieldsSeq(tt.stream) {
+				putFile(t, dir, name, "upstream "+name+" { keepalive_timeout 50ms; server 127.0.0.1:9; }")
+				includes += "include " + name + "; "
+			}
+			putFile(t, dir, "nginx.conf", loadStreamModule(nginx)+"pid nginx.pid; error_log stderr; events {} stream { "+includes+"}")
+			command := fmt.Sprintf(`%s -e stderr -p "$PWD" -c nginx.conf "$@"`, nginx)
+			if tt.container {
+				command = `out=$(` + command + ` 2>&1); status=$?; echo "$out" | sed "s|$PWD|$PWD/container|" >&2; exit $status`
+			}
+			putFile(t, dir, "nginx.sh", command)
+
+			reload := exec.Command(copyExample(t, dir, "nginx/reload-nginx"), tt.file)
+			reload.Dir = dir
+			reload.Env = append(os.Environ(), "NGINX_COMMAND=sh nginx.sh", "PEER_WATCH_SERVICE=db")
+			reload.Stdin = strings.NewReader(`{"instances":[{"addr":"127.0.0.1","port":81,"weight":1}]}`)
+			out, _ := reload.CombinedOutput() // fails in every case, because nginx is not running
+			written, err := os.ReadFile(filepath.Join(dir, tt.file))
+			if err != nil {
+				t.Fatalf("%v; reload-nginx said %s", err, out)
+			}
+			if got := strings.Contains(string(written), "# keepalive_timeout"); got != tt.wantDisabled {
+				t.Errorf("keepalive_timeout is disabled = %t, want %t, in\n%s\nreload-nginx said %s", got, tt.wantDisabled, written, out)
+			}
+		})
 	}
 }
