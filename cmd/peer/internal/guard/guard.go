@@ -120,7 +120,8 @@ type Result struct {
 	Foreground bool
 
 	// Interrupted is true if ^C was typed at any time while the command had the terminal, whatever the
-	// command made of it.
+	// command made of it. It is false for a command that manages its own process group, such as an
+	// interactive shell or timeout(1).
 	Interrupted bool
 }
 

@@ -109,11 +109,24 @@ func (s *supervisor) endInterruptWitness() {
 	}
 }
 
-// recordInterrupt records a ^C, unless it was typed at the prompt of a shell. Without peer, a shell
-// moves to a group of its own, so that its ^C never reaches the calling script. A shell with job
-// control is recognized by its ignoring ^Z.
+// recordInterrupt records a ^C, unless the command manages its own process group. Without peer, such a
+// command would have left the caller's group, so that no SIGINT to it would reach the calling script.
+// The witness cannot tell who sent the signal, and timeout(1) sends it to its group itself.
 func (s *supervisor) recordInterrupt() {
-	if !ignoresSuspend(s.pid) {
+	s.inspectCommand()
+	if !s.managesGroup {
 		s.interrupted = true
 	}
 }
+
+// inspectCommand updates managesGroup while there is a command to inspect. A shell with job control
+// ignores SIGTSTP, and timeout(1) ignores SIGTTIN.
+func (s *supervisor) inspectCommand() {
+	if !s.commandExited && ignoresAny(s.pid, syscall.SIGTSTP, syscall.SIGTTIN) {
+		s.managesGroup = true
+	}
+}
+
+// timeoutStatus is the exit status of timeout(1) after it has sent its signal. It reveals timeout(1)
+// where inspectCommand cannot, as on systems without /proc.
+const timeoutStatus = 124

@@ -21,10 +21,10 @@ var caughtSignals = []syscall.Signal{
 
 // Catch delivers sigs to c, except signals that this process was started to ignore, for example
 // by nohup: its commands must ignore them too. signal.Ignored does not detect this for SIGTSTP,
-// so ignoresSuspend does.
+// so ignoresAny does.
 func Catch(c chan<- os.Signal, sigs ...syscall.Signal) {
 	for _, sig := range sigs {
-		if !signal.Ignored(sig) && (sig != syscall.SIGTSTP || !ignoresSuspend(0)) {
+		if !signal.Ignored(sig) && (sig != syscall.SIGTSTP || !ignoresAny(0, sig)) {
 			signal.Notify(c, sig)
 		}
 	}

@@ -73,8 +73,9 @@ type supervisor struct {
 
 	holderDead bool // the holder is dead
 
-	keys        interruptWitness
-	interrupted bool // ^C was typed while the command had the terminal
+	keys         interruptWitness
+	interrupted  bool // ^C was typed while the command had the terminal
+	managesGroup bool // the command is a shell with job control, or timeout(1)
 
 	witnessPID       int                      // PID of an idle shell that dies if the whole unit gets TERM, or 0
 	holderIsUnitMain bool                     // the holder is the main process of a systemd unit
@@ -162,6 +163,9 @@ func (s *supervisor) run(in *os.File) error {
 			}
 			s.handleOrder(o)
 		case <-childChanged:
+			if s.keys.pid != 0 {
+				s.inspectCommand() // it may have exited together with the witness, and is about to be reaped
+			}
 			statuses, noneLeft := reapChildren()
 			statuses = s.takeInterrupt(statuses)
 			s.drainOrders(pipe, orders) // the command may have been killed after an order to stop
@@ -350,7 +354,7 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 	s.commandExited = true
 	r := report{Kind: reportEnded, Code: ws.ExitStatus(), Foreground: s.reclaimTerminal()}
 	s.endInterruptWitness()
-	r.Interrupted = s.interrupted
+	r.Interrupted = s.interrupted && r.Code != timeoutStatus
 	if ws.Signaled() {
 		r.Code = 128 + int(ws.Signal())
 		r.Signal = int(ws.Signal())

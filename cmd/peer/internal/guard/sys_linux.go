@@ -59,8 +59,9 @@ func commandAttr() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// ignoresSuspend reports whether a process ignores SIGTSTP. The ID 0 means this process.
-func ignoresSuspend(pid int) bool {
+// ignoresAny reports whether a process, which may be a zombie, ignores one of sigs. The ID 0 means this
+// process.
+func ignoresAny(pid int, sigs ...syscall.Signal) bool {
 	name := "self"
 	if pid != 0 {
 		name = strconv.Itoa(pid)
@@ -69,8 +70,7 @@ func ignoresSuspend(pid int) bool {
 	_, rest, _ := bytes.Cut(status, []byte("\nSigIgn:\t"))
 	mask, _, _ := bytes.Cut(rest, []byte("\n"))
 	ignored, _ := strconv.ParseUint(string(mask[max(0, len(mask)-16):]), 16, 64)
-	const tstpBit = 1 << (syscall.SIGTSTP - 1)
-	return ignored&tstpBit != 0
+	return slices.ContainsFunc(sigs, func(sig syscall.Signal) bool { return ignored&(1<<(sig-1)) != 0 })
 }
 
 // peekChildren asks waitid about the selected children, without waiting for them or reaping them.

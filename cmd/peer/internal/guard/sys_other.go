@@ -34,7 +34,7 @@ func dup2(from, fd int) error { return unix.Dup2(from, fd) }
 
 func nameProcess(string) {}
 
-func ignoresSuspend(int) bool { return false } // cannot be detected without /proc
+func ignoresAny(int, ...syscall.Signal) bool { return false } // cannot be detected without /proc
 
 func becomeSubreaper() error { return nil }
 
