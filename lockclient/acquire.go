@@ -72,11 +72,25 @@ func (c *Client) obtainOrWithdraw(ctx context.Context, r *request) (l *Lock, wit
 		}
 		c.requests.remove(r)
 		if r.mayBeInRedis {
-			withdrawn = c.store.withdrawRequest(&r.Request, 0)
+			withdrawn = c.withdraw(r)
 		}
 	}()
 	l, err = c.obtain(ctx, r)
 	return l, nil, err
+}
+
+// withdraw removes the failed request r from Redis. If r may have been granted, then under
+// Config.MajorityOf its withdrawal too counts only once a majority has it. A successor could otherwise
+// have the grant alone, and every host would take it for a running job.
+func (c *Client) withdraw(r *request) <-chan struct{} {
+	mayBeGranted := r.refusedGrant || r.Unanswered
+	if !mayBeGranted || c.majority.replicas() == 0 {
+		return c.store.withdrawRequest(&r.Request, 0)
+	}
+	return c.store.withdrawConfirmed(&r.Request, 0, func(ctx context.Context) error {
+		_, err := c.confirmTerm(ctx)
+		return err
+	})
 }
 
 // acquireError wraps the error of a failed acquisition, and adds the name of the operation.
@@ -181,7 +195,7 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		if r.mayBeInRedis {
 			acquire = r.AcquireAgain
 		}
-		reply := c.runConfirmed(ctx, acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), r.TTL/grantConfirmDivisor)
+		reply := c.runConfirmed(ctx, acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), c.majority.forGrant(r.TTL))
 		r.mayBeInRedis = r.mayBeInRedis || reply.MayHaveRun
 		r.Unanswered = r.Unanswered || reply.MayHaveRun
 		if reply.Err != nil {
@@ -203,6 +217,13 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		sent = sent.Add(reply.Delay)
 		if c.majority > 0 {
 			err = c.applyMajority(ctx, r, reply, a, err)
+			r.refusedGrant = r.refusedGrant || a.Held && err != nil
+		}
+		if errors.Is(err, errTermContinues) {
+			if attempt < maxLateGrants {
+				continue
+			}
+			err = c.undecidedError()
 		}
 		if a.IsForeignWithoutExpiry() {
 			err = c.foreignValueError(r)

@@ -19,6 +19,9 @@ import (
 //
 // A server follows one primary at a time. So once the new primary has a majority, the old one has
 // none and extends no lease, and one time to live later all its leases have ended.
+//
+// A former primary that gets its replicas back counts as new. They return by a full sync, so a grant
+// counts only if the server has begun no full sync since its term was last reviewed; see reviewterm.lua.
 
 const (
 	// minConfirmTimeout leaves a replica time to answer on a busy host, however short the time to live.
@@ -35,6 +38,9 @@ type majority int
 // replicas returns how many replicas must confirm a write.
 func (m majority) replicas() int { return int(m) / 2 }
 
+// canBeReplaced reports whether the other servers can make a majority without the primary.
+func (m majority) canBeReplaced() bool { return m >= 3 }
+
 // within returns the confirmation that a write needs, with about this timeout.
 func (m majority) within(timeout time.Duration) backend.Confirmation {
 	if m.replicas() == 0 {
@@ -43,10 +49,17 @@ func (m majority) within(timeout time.Duration) backend.Confirmation {
 	return backend.Confirmation{Replicas: m.replicas(), Timeout: min(max(timeout, minConfirmTimeout), maxReplicaWait)}
 }
 
+// forGrant is within for an acquisition with this time to live.
+func (m majority) forGrant(ttl time.Duration) backend.Confirmation {
+	confirm := m.within(ttl / grantConfirmDivisor)
+	confirm.CountSyncs = m.canBeReplaced()
+	return confirm
+}
+
 // runConfirmed is like store.run, but also asks the replicas. If the script has written, pass the
 // result to checkConfirmed.
-func (c *Client) runConfirmed(ctx context.Context, call script.Call, timeout time.Duration) backend.Result {
-	r := c.store.DoConfirmed(ctx, backend.Command(call), c.majority.within(timeout))
+func (c *Client) runConfirmed(ctx context.Context, call script.Call, confirm backend.Confirmation) backend.Result {
+	r := c.store.DoConfirmed(ctx, backend.Command(call), confirm)
 	r.Err = asUnavailable(r.Err, call.Key)
 	return r
 }
@@ -84,25 +97,67 @@ func (e noMajorityError) Error() string {
 
 func (noMajorityError) Unwrap() error { return ErrNotReplicated }
 
+// errTermContinues tells sendAcquire to ask again: the term was in doubt, but has turned out to be old
+// enough.
+var errTermContinues = errors.New("the primary's term was reviewed")
+
 // applyMajority applies both rules to the reply to r's acquisition. answer and err are the decoded
-// reply. It returns why r cannot be granted, or else err.
+// reply. It returns why r cannot be granted, or errTermContinues, or else err.
 func (c *Client) applyMajority(ctx context.Context, r *request, reply backend.Result, answer script.Answer, err error) error {
 	var young *script.YoungTermError
 	var unrecorded *script.UnrecordedTermError
+	var term script.Term
 	switch {
 	case err == nil && answer.Held:
-		return c.checkConfirmed(reply)
+		err = c.checkConfirmed(reply)
+		isAdvisory := r.Servers == 0
+		if err != nil || isAdvisory || c.majority.isReviewed(answer, reply) {
+			return err
+		}
+		term, err = c.confirmTerm(ctx)
 	case errors.As(err, &young):
 		return c.newPrimaryError(young.Left)
 	case errors.As(err, &unrecorded):
-		if _, err := c.recordTerm(ctx, unrecorded.ID, reply); err != nil {
-			return err
-		}
-		c.terms.checkSoon()
-		return c.newPrimaryError(r.TTL)
+		term, err = c.recordTerm(ctx, unrecorded.ID, reply)
+	default:
+		return c.explainNoID(err)
 	}
-	return c.explainNoID(err)
+	if err != nil {
+		return err
+	}
+	if term.Age >= r.TTL {
+		return errTermContinues
+	}
+	c.terms.checkSoon()
+	return c.newPrimaryError(r.TTL - term.Age)
 }
+
+// isReviewed reports whether the review of the term covers every replica that has confirmed a grant.
+func (m majority) isReviewed(grant script.Answer, reply backend.Result) bool {
+	if m.canBeReplaced() {
+		return grant.FullSyncs == reply.FullSyncs
+	}
+	return grant.FullSyncs != script.NotReviewed
+}
+
+// undecidedError returns the error for a review that has no verdict yet.
+func (c *Client) undecidedError() error {
+	c.terms.doubtMajority()
+	return asUnavailable(&backend.Error{
+		Addr: c.store.Addr, Cause: backend.CauseReadOnly, Action: backend.Retry, Err: undecidedTermError{},
+		Fix: "wait a few seconds, until that replica responds or is given up",
+	}, "")
+}
+
+// An undecidedTermError means that one replica has needed a full sync, and another has yet to show
+// that it has stayed.
+type undecidedTermError struct{}
+
+func (undecidedTermError) Error() string {
+	return "the primary may have been replaced: a replica has needed a full sync, and another has not responded since"
+}
+
+func (undecidedTermError) Unwrap() error { return ErrNotReplicated }
 
 // newPrimaryError returns the error for a lock that is paused for the time left.
 func (c *Client) newPrimaryError(left time.Duration) error {

@@ -27,6 +27,11 @@ type fakePrimary struct {
 	replicas int
 	waits    int               // WAIT commands so far
 	refusals map[string]string // error replies, by command
+
+	fullSyncs int
+	listed    []string // more replicas for INFO to list, from "port=" on
+	offset    int      // grows with each WAIT, and the replicas keep up with it
+	onWait    func()   // runs during the next WAIT
 }
 
 func (p *fakePrimary) change(f func()) {
@@ -43,18 +48,32 @@ func (p *fakePrimary) waitCount() (n int) {
 	return n
 }
 
+func (p *fakePrimary) info() string {
+	info := fmt.Sprintf("master_replid:%040x\r\nmaster_repl_offset:%d\r\nsync_full:%d\r\n", p.id, p.offset+1, p.fullSyncs)
+	info += strings.Repeat(fmt.Sprintf("slave0:ip=::1,port=1,state=online,offset=%d,lag=0\r\n", p.offset+1), p.replicas)
+	for _, replica := range p.listed {
+		info += "slave1:ip=::1," + replica + "\r\n"
+	}
+	return info
+}
+
 func (p *fakePrimary) answer(c *server.Peer, cmd string, args ...string) bool {
 	p.mu.Lock()
-	id, replicas, refusal := p.id, p.replicas, p.refusals[cmd]
 	if cmd == "WAIT" {
 		p.waits++
+		p.offset++
+		if p.onWait != nil {
+			p.onWait()
+			p.onWait = nil
+		}
 	}
+	replicas, refusal, info := p.replicas, p.refusals[cmd], p.info()
 	p.mu.Unlock()
 	switch {
 	case refusal != "":
 		c.WriteError(refusal)
 	case cmd == "INFO":
-		c.WriteBulk(fmt.Sprintf("master_replid:%040x\r\n", id) + strings.Repeat("slave0:ip=::1,port=1,state=online,offset=1,lag=0\r\n", replicas))
+		c.WriteBulk(info)
 	case cmd == "WAIT":
 		wanted, _ := strconv.Atoi(args[0])
 		if ms, _ := strconv.Atoi(args[1]); replicas < wanted {

@@ -61,6 +61,12 @@ const (
 // maxHang plus r.TTL: by then even a lock that a hung Redis granted late has expired. The
 // returned channel is closed when the first attempt has ended.
 func (s *store) withdrawRequest(r *script.Request, atLeast time.Duration) <-chan struct{} {
+	return s.withdrawConfirmed(r, atLeast, nil)
+}
+
+// withdrawConfirmed is withdrawRequest, but its first success counts only if confirm, which may be nil,
+// succeeds after it. If another primary has answered confirm, the second success is on that one.
+func (s *store) withdrawConfirmed(r *script.Request, atLeast time.Duration, confirm func(context.Context) error) <-chan struct{} {
 	attempted := make(chan struct{})
 	s.tasks.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), maxHang+r.TTL)
@@ -77,6 +83,9 @@ func (s *store) withdrawRequest(r *script.Request, atLeast time.Duration) <-chan
 			err := s.run(ctx, r.Leave(value, atLeast), 0).Err
 			if attempt == 0 {
 				close(attempted)
+			}
+			if err == nil && successesNeeded == 2 && confirm != nil {
+				err = confirm(ctx)
 			}
 			if err == nil {
 				successesNeeded--

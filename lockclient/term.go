@@ -7,12 +7,13 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
 // A Term describes the current primary of a Redis that is used with Config.MajorityOf. A new term
-// begins after each failover, restart or loss of data.
+// begins after each failover, restart or loss of data, and when a former primary returns.
 type Term struct {
 	// Began is when a majority first confirmed this primary, on this host's clock, or zero if that is
 	// not known. No lock is granted until its time to live has passed since then.
@@ -28,21 +29,39 @@ func termOf(t script.Term) Term {
 	return Term{Began: time.Now().Add(-t.Age), Replicas: t.Replicas}
 }
 
-// readTerm returns the current term. It writes only if the term has no record or seems to lack
-// replicas, and then as confirmTerm does.
+// readTerm returns the current term. It writes only if the term needs a record or a review, or seems to
+// lack replicas, and then as confirmTerm does.
 func (c *Client) readTerm(ctx context.Context) (script.Term, error) {
 	term, err := c.decodeTerm(c.store.run(ctx, script.ReadTerm(c.cfg.Prefix, c.cfg.MajorityOf), 0))
-	settled := term.Began != 0 && term.Replicas >= c.majority.replicas()
+	settled := term.Reviewed && term.Replicas >= c.majority.replicas()
 	if err != nil || settled {
 		return term, err
 	}
 	return c.confirmTerm(ctx)
 }
 
-// confirmTerm returns the current term, and records it if necessary. It fails unless a majority
-// confirms a write.
+// reviewPauses are the pauses before the further steps of a review, each of which needs an answer from
+// every healthy replica. The first is 0 because the WAIT has just asked them. Together they are about
+// maxReplicaWait.
+var reviewPauses = []time.Duration{0, 10 * time.Millisecond, 50 * time.Millisecond, 250 * time.Millisecond, 700 * time.Millisecond}
+
+// confirmTerm returns the current term, and reviews or records it if necessary. It fails unless a
+// majority confirms a write.
 func (c *Client) confirmTerm(ctx context.Context) (script.Term, error) {
-	probe := c.runConfirmed(ctx, script.ProbeTerm(c.cfg.Prefix, c.cfg.MajorityOf), maxReplicaWait)
+	for step := 0; ; step++ {
+		term, err := c.probeTerm(ctx)
+		switch {
+		case err != nil || term.Reviewed || term.Began == 0:
+			return term, err
+		case step == len(reviewPauses) || !retry.Sleep(ctx, reviewPauses[step]):
+			return term, c.undecidedError()
+		}
+	}
+}
+
+// probeTerm is confirmTerm with only one step of a review.
+func (c *Client) probeTerm(ctx context.Context) (script.Term, error) {
+	probe := c.runConfirmed(ctx, script.ProbeTerm(c.cfg.Prefix, c.cfg.MajorityOf), c.majority.within(maxReplicaWait))
 	term, err := c.decodeTerm(probe)
 	switch {
 	case err != nil:

@@ -326,6 +326,7 @@ func TestMajorityIsUndisturbedByALostReplica(t *testing.T) {
 			fault.repair()
 			useLocks("while a replica that was " + fault.name + " returns")
 			a.awaitReplicas(2)
+			useLocks("after a replica that was " + fault.name + " has returned")
 		}
 	})
 }

@@ -66,6 +66,7 @@ type batch struct {
 
 	wait        *attemptCmd   // follows cmds; nil unless a call has a Confirmation
 	waitTimeout time.Duration // how long wait may block
+	stats       *attemptCmd   // follows wait; nil unless a Confirmation has CountSyncs
 
 	usePipelinePool bool            // send even a single command as a pipeline
 	ctx             context.Context // context with which the batch is sent
@@ -293,12 +294,12 @@ func (s *Server) runBatch(bt *batch) *batch {
 	demoted := false
 	for i, cmd := range bt.cmds {
 		c := bt.calls[i]
-		ofWait, err := bt.failure(cmd)
+		failedCommand, err := bt.failure(cmd)
 		if err != nil && !errors.Is(err, lastErr) { // usually all commands share one error
 			lastErr = err
 			classified = s.classifyError(err)
 			nameRefusedCommand(classified, c.Source)
-			b.explainMajority(classified, ofWait)
+			b.explainMajority(classified, failedCommand)
 			s.markWritePause(classified, bt.began)
 			s.outage.recordFailure(classified, bt.began)
 			s.refusals.recordFailure(classified)
@@ -359,13 +360,19 @@ func (s *Server) finishBatch(bt *batch, errs []error) *batch {
 	l := bt.calls[0].lane
 	later := s.queues[l]
 	s.queues[l] = nil // calls that are resent go before the later ones
+	var confirmed int
+	var fullSyncs int64
+	if slices.Contains(errs, nil) { // otherwise bt may still be in flight
+		confirmed, fullSyncs = bt.confirmed()
+	}
 	for i, c := range bt.calls {
 		var value any
 		if errs[i] == nil {
 			value = bt.cmds[i].(*attemptCmd).Val()
 		}
 		if errs[i] == nil && c.batch == bt { // the caller of an abandoned call may be reading its result
-			c.result.Confirmed = bt.confirmed()
+			c.result.Confirmed = confirmed
+			c.result.FullSyncs = fullSyncs
 		}
 		s.completeOrRequeue(c, bt, value, errs[i])
 	}

@@ -33,6 +33,7 @@ type Result struct {
 	MayHaveRun bool
 	Delay      time.Duration // time from the call until the answered attempt was sent
 	Confirmed  int           // replicas that have received the command, if a Confirmation asked for that
+	FullSyncs  int64         // the server's count of full syncs after that confirmation, if it asked for that
 }
 
 // A call is the state of a Command from Do until its Result. Server.mu guards the fields that

@@ -3,7 +3,10 @@ package backend
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -19,6 +22,9 @@ import (
 type Confirmation struct {
 	Replicas int           // WAIT returns as soon as this many have confirmed
 	Timeout  time.Duration // or after this time, at least a millisecond
+
+	// CountSyncs also asks for Result.FullSyncs, with an INFO that follows the WAIT.
+	CountSyncs bool
 }
 
 // DoConfirmed is like Do, with a Confirmation. Such commands have a lane of their own, so that missing
@@ -33,42 +39,58 @@ func (b *Backend) DoConfirmed(ctx context.Context, cmd Command, confirm Confirma
 // addWait gives bt the WAIT that serves all its calls, if any of them needs one.
 func (bt *batch) addWait(ctx context.Context) {
 	replicas := 0
+	countSyncs := false
 	for _, c := range bt.calls {
+		countSyncs = countSyncs || c.confirm.CountSyncs
 		replicas = max(replicas, c.confirm.Replicas)
 		bt.waitTimeout = max(bt.waitTimeout, c.confirm.Timeout)
 	}
 	if replicas > 0 {
 		bt.wait = newAttempt(ctx, "wait", replicas, bt.waitTimeout.Milliseconds())
 	}
+	if replicas > 0 && countSyncs {
+		bt.stats = newAttempt(ctx, "info", "stats")
+	}
 }
 
 // pipeline returns the commands to send for bt.
 func (bt *batch) pipeline() []redis.Cmder {
-	if bt.wait == nil {
+	switch {
+	case bt.wait == nil:
 		return bt.cmds
+	case bt.stats != nil:
+		return append(slices.Clip(bt.cmds), bt.wait, bt.stats)
 	}
 	return append(slices.Clip(bt.cmds), bt.wait)
 }
 
-// failure returns the error of one of bt's commands. If the command has run but the WAIT has failed,
-// it returns the WAIT's error, and ofWait is true.
-func (bt *batch) failure(cmd redis.Cmder) (ofWait bool, err error) {
+// failure returns the error of one of bt's commands. If the command has run but its confirmation has
+// failed, it returns that error, and the name of the failed command.
+func (bt *batch) failure(cmd redis.Cmder) (failed string, err error) {
 	switch {
 	case bt.wait == nil || cmd.(*attemptCmd).Val() == nil:
-		return false, cmd.Err()
+		return "", cmd.Err()
 	case outlastedReadTimeout(bt.wait.Err()): // no replica has confirmed so far
-		return false, nil
+		return "", nil
+	case bt.wait.Err() == nil && bt.stats != nil:
+		return "INFO", bt.stats.Err()
 	}
-	return true, bt.wait.Err()
+	return "WAIT", bt.wait.Err()
 }
 
-// confirmed returns the answer to bt's WAIT, or 0 if there is none. bt must have been answered.
-func (bt *batch) confirmed() int {
-	if bt.wait == nil {
-		return 0
+// confirmed returns the answers to bt's WAIT and INFO, or 0 where there is none. bt must have been
+// answered.
+func (bt *batch) confirmed() (replicas int, fullSyncs int64) {
+	if bt.wait != nil {
+		replicas, _ = bt.wait.Int()
 	}
-	replicas, _ := bt.wait.Int()
-	return replicas
+	if bt.stats != nil {
+		stats, _ := bt.stats.Text()
+		_, rest, _ := strings.Cut(stats, "sync_full:")
+		count, _, _ := strings.Cut(rest, "\r")
+		fullSyncs, _ = strconv.ParseInt(count, 10, 64)
+	}
+	return replicas, fullSyncs
 }
 
 // MajoritySetting returns the name by which the user knows Config.MajorityOf.
@@ -80,19 +102,21 @@ func clusterConflict() string {
 }
 
 // explainMajority completes err, a failure of a batch, if Config.MajorityOf has a part in it.
-func (b *Backend) explainMajority(err error, ofWait bool) {
+// failed comes from batch.failure.
+func (b *Backend) explainMajority(err error, failed string) {
 	e, ok := errors.AsType[*Error](err)
 	if !ok || b.cfg.MajorityOf == 0 {
 		return
 	}
-	if ofWait {
+	ofConfirmation := failed != ""
+	if ofConfirmation {
 		e.notExecuted = false
 	}
 	switch {
-	case ofWait && e.Cause == CausePermission:
-		e.Fix = MajoritySetting() + " needs WAIT: add +wait to the ACL of the Redis user"
-	case ofWait && e.Cause == CauseCommand:
-		e.Fix = MajoritySetting() + " needs WAIT: remove the setting, or use a Redis that has that command"
+	case ofConfirmation && e.Cause == CausePermission:
+		e.Fix = fmt.Sprintf("%s needs %s: add +%s to the ACL of the Redis user", MajoritySetting(), failed, strings.ToLower(failed))
+	case ofConfirmation && e.Cause == CauseCommand:
+		e.Fix = fmt.Sprintf("%s needs %s: remove the setting, or use a Redis that has that command", MajoritySetting(), failed)
 	case redis.HasErrorPrefix(e.Err, "CROSSSLOT"): // a Cluster that neither the URL nor the client reveals
 		e.Fix = clusterConflict()
 	}

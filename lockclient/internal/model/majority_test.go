@@ -42,7 +42,8 @@ type trioServer struct {
 	// when it is promoted.
 	termAge   int8 // ticks since the record was stored, at most trioTTL
 	confirmed bool // a replica has confirmed a write of this term, so a client may record it
-	replaced  bool // a later term has been confirmed on another server
+	replaced  bool // since then, another primary has had a write confirmed
+	fullSyncs int8 // full syncs that no review has covered, at most 2
 }
 
 // A trioReply grants or renews the lock, and has not reached its client yet.
@@ -62,7 +63,13 @@ type trioState struct {
 	clients  [2]trioClient
 	granted  int8 // fence of the last grant on any server
 	accepted int8 // fence of the last grant that a client has accepted
-	faults   int8 // remaining budget
+	budget   trioBudget
+}
+
+// A trioBudget is what may still happen in a run.
+type trioBudget struct {
+	faults  int8 // promotions, restarts and flushes
+	returns int8 // of a replica to a replaced primary
 }
 
 // A trioFlaw is a deliberate departure from the rules or their conditions.
@@ -75,7 +82,9 @@ const (
 	flawShortPause         trioFlaw = "a new primary waits one tick too few"
 	flawEarlyRecord        trioFlaw = "a term is recorded before its confirmation"
 	flawTrustedHandOver    trioFlaw = "a hand-over message is a grant, once a replica confirms it"
-	flawReplicaReturns     trioFlaw = "a replica returns to a replaced primary"
+	flawNoReview           trioFlaw = "a term continues after any full sync"
+	flawSyncDuringWait     trioFlaw = "the full syncs are counted before the WAIT"
+	flawOldSnapshot        trioFlaw = "a replica returns to a replaced primary without a full sync"
 )
 
 // A trioScript is a script that a client runs on a primary.
@@ -156,6 +165,8 @@ type trioSearch struct {
 	violation string
 	trace     []string // the steps to the violation
 	resumed   bool     // a promoted replica's grant was confirmed
+	continued bool     // a term has continued after a full sync
+	returned  bool     // a replaced primary's grant was confirmed
 }
 
 func (m *trioSearch) steps() []trioStep {
@@ -166,7 +177,8 @@ func (m *trioSearch) steps() []trioStep {
 	for v := range int8(3) {
 		server := 'A' + rune(v)
 		add(func(s *trioState) bool { return s.promote(v) }, "promote %c", server)
-		add(func(s *trioState) bool { return s.restartEmpty(v) }, "restart %c", server)
+		add(func(s *trioState) bool { return m.restartEmpty(s, v) }, "restart %c", server)
+		add(func(s *trioState) bool { return m.review(s, v) }, "review at %c", server)
 		add(func(s *trioState) bool { return s.flush(v) }, "flush %c", server)
 		add(func(s *trioState) bool { return m.replicate(s, v) }, "%c catches up", server)
 		add(func(s *trioState) bool { return s.releaseOrphan(v) }, "release at %c", server)
@@ -202,6 +214,9 @@ func (m *trioSearch) call(s *trioState, script trioScript, client, v int8) bool 
 	m.calls[call] = true
 	result := call.run(s.granted+1, m.flaw)
 	server.hold = result.hold
+	if server.termAge == noRecord { // a new record covers the full syncs so far
+		server.fullSyncs = 0
+	}
 	server.termAge = result.termAge
 	s.granted = max(s.granted, result.hold.fence)
 
@@ -217,6 +232,8 @@ func (m *trioSearch) call(s *trioState, script trioScript, client, v int8) bool 
 		reply.fence = 0
 	case m.flaw == flawUnconfirmedGrant:
 		reply.waitsAt = 0
+	case server.fullSyncs > 0:
+		reply = trioReply{}
 	}
 	c.reply = reply
 	return s.granted <= trioGrants
@@ -229,18 +246,56 @@ func (m *trioSearch) replicate(s *trioState, v int8) bool {
 		return false
 	}
 	s.servers[v].hold = s.servers[from].hold
-	if primary := &s.servers[from]; primary.follows == isPrimary && !primary.confirmed {
+	if primary := &s.servers[from]; primary.follows == isPrimary {
 		primary.confirmed = true
 		for i := range s.servers {
-			s.servers[i].replaced = s.servers[i].follows == isPrimary && int8(i) != from
+			other := &s.servers[i]
+			other.replaced = other.replaced || other.confirmed && other != primary
 		}
 	}
 	for i := range s.clients {
 		if reply := &s.clients[i].reply; reply.waitsAt == from+1 {
 			reply.waitsAt = 0
 			m.resumed = m.resumed || from != 0 && reply.fence != 0
+			m.returned = m.returned || s.servers[from].replaced && reply.fence != 0
 		}
 	}
+	return true
+}
+
+// beginFullSync counts a full sync at the server v. The count that follows each WAIT there will refuse its
+// grant. A renewal needs no such check: its client stops before a successor's pause is over.
+func (m *trioSearch) beginFullSync(s *trioState, v int8) {
+	server := &s.servers[v]
+	if server.termAge == noRecord || m.flaw == flawNoReview {
+		return
+	}
+	server.fullSyncs = min(server.fullSyncs+1, 2)
+	for i := range s.clients {
+		reply := &s.clients[i].reply
+		if reply.waitsAt == v+1 && reply.fence != 0 && m.flaw != flawSyncDuringWait {
+			*reply = trioReply{}
+		}
+	}
+}
+
+// review ends the term of the server v unless it has more replicas than it has had full syncs.
+func (m *trioSearch) review(s *trioState, v int8) bool {
+	server := &s.servers[v]
+	if server.fullSyncs == 0 {
+		return false
+	}
+	stayed := -server.fullSyncs
+	for _, other := range s.servers {
+		if other.follows == v {
+			stayed++
+		}
+	}
+	server.fullSyncs = 0
+	if stayed < 1 {
+		server.termAge = noRecord
+	}
+	m.continued = m.continued || stayed >= 1
 	return true
 }
 
@@ -317,8 +372,8 @@ func (s *trioState) changeRole(v, follows int8) {
 }
 
 func (s *trioState) spendFault() bool {
-	s.faults--
-	return s.faults >= 0
+	s.budget.faults--
+	return s.budget.faults >= 0
 }
 
 func (s *trioState) promote(v int8) bool {
@@ -328,8 +383,12 @@ func (s *trioState) promote(v int8) bool {
 }
 
 // restartEmpty keeps the role of the server v.
-func (s *trioState) restartEmpty(v int8) bool {
-	s.changeRole(v, s.servers[v].follows)
+func (m *trioSearch) restartEmpty(s *trioState, v int8) bool {
+	follows := s.servers[v].follows
+	if follows != isPrimary {
+		m.beginFullSync(s, follows)
+	}
+	s.changeRole(v, follows)
 	s.servers[v].hold = trioHold{}
 	return s.spendFault()
 }
@@ -339,31 +398,36 @@ func (s *trioState) flush(v int8) bool {
 	server := &s.servers[v]
 	server.hold = trioHold{}
 	server.termAge = noRecord
+	server.fullSyncs = 0
 	return server.follows == isPrimary && s.spendFault()
 }
 
-// follow makes v a replica of primary. The promise has the condition that no server is pointed at a
-// primary that has been replaced.
+// follow makes v a replica of primary. Both other servers of a replaced primary have had another
+// replication id since, so they need a full sync. Any other sync is taken to be partial.
 func (m *trioSearch) follow(s *trioState, v, primary int8) bool {
 	target := s.servers[primary]
-	allowed := !target.replaced || m.flaw == flawReplicaReturns
-	if v == primary || s.servers[v].follows == primary || target.follows != isPrimary || !allowed {
+	if v == primary || s.servers[v].follows == primary || target.follows != isPrimary {
 		return false
 	}
+	if target.replaced {
+		s.budget.returns--
+	}
+	if target.replaced && m.flaw != flawOldSnapshot {
+		m.beginFullSync(s, primary)
+	}
 	s.changeRole(v, primary)
-	return true
+	return s.budget.returns >= 0
 }
 
-// searchTrio visits, breadth first, every state that this many faults can lead to. It stops at the first
-// violation.
-func searchTrio(faults int8, flaw trioFlaw) *trioSearch {
+// searchTrio visits, breadth first, every state within budget. It stops at the first violation.
+func searchTrio(budget trioBudget, flaw trioFlaw) *trioSearch {
 	m := &trioSearch{flaw: flaw, calls: map[trioCall]bool{}}
 	type visit struct {
 		state        trioState
 		parent, step int32
 	}
 	replica := trioServer{termAge: noRecord}
-	start := trioState{servers: [3]trioServer{{follows: isPrimary, termAge: trioTTL, confirmed: true}, replica, replica}, faults: faults}
+	start := trioState{servers: [3]trioServer{{follows: isPrimary, termAge: trioTTL, confirmed: true}, replica, replica}, budget: budget}
 	visits := []visit{{state: start}}
 	seen := map[trioState]bool{start: true}
 	steps := m.steps()
@@ -395,14 +459,8 @@ func (m *trioSearch) String() string {
 	return fmt.Sprintf("%s after: %s (%d states)", m.violation, strings.Join(m.trace, ", "), m.states)
 }
 
-// soundTrio is searched once for all tests. One promotion, restart or flush in a run takes a second, and
-// two take ten.
-var soundTrio = sync.OnceValue(func() *trioSearch {
-	if slow.FullEnabled() {
-		return searchTrio(2, "")
-	}
-	return searchTrio(1, "")
-})
+// soundTrio is searched once for all tests.
+var soundTrio = sync.OnceValue(func() *trioSearch { return searchTrio(trioBudget{faults: 1, returns: 1}, "") })
 
 func TestMajorityModelHasOneHolderAndRisingFences(t *testing.T) {
 	slow.Simulation(t)
@@ -410,8 +468,20 @@ func TestMajorityModelHasOneHolderAndRisingFences(t *testing.T) {
 	t.Log(m)
 	if m.violation != "" {
 		t.Errorf("the rules do not keep the promise: %v", m)
-	} else if !m.resumed {
-		t.Error("no promoted replica ever granted the lock, so the search proves nothing")
+	} else if !m.resumed || !m.continued || !m.returned {
+		t.Errorf("a promoted replica granted: %v, a term outlasted a full sync: %v, a former primary granted: %v; want all, or the search proves nothing",
+			m.resumed, m.continued, m.returned)
+	}
+}
+
+func TestMajorityModelHoldsThroughLongerRuns(t *testing.T) {
+	slow.LargeSimulation(t)
+	for _, budget := range []trioBudget{{faults: 2}, {faults: 1, returns: 3}} {
+		m := searchTrio(budget, "")
+		t.Logf("with %+v: %v", budget, m)
+		if m.violation != "" {
+			t.Errorf("with %+v, the rules do not keep the promise: %v", budget, m)
+		}
 	}
 }
 
@@ -419,9 +489,10 @@ func TestMajorityModelHasOneHolderAndRisingFences(t *testing.T) {
 func TestMajorityModelFindsEachFlaw(t *testing.T) {
 	slow.Simulation(t)
 	for _, flaw := range []trioFlaw{
-		flawUnconfirmedGrant, flawUnconfirmedRenewal, flawNoPause, flawShortPause, flawEarlyRecord, flawTrustedHandOver, flawReplicaReturns,
+		flawUnconfirmedGrant, flawUnconfirmedRenewal, flawNoPause, flawShortPause, flawEarlyRecord, flawTrustedHandOver,
+		flawNoReview, flawSyncDuringWait, flawOldSnapshot,
 	} {
-		m := searchTrio(1, flaw)
+		m := searchTrio(trioBudget{faults: 1, returns: 1}, flaw)
 		t.Logf("if %s: %v", flaw, m)
 		if m.violation != "two holders overlap" {
 			t.Errorf("if %s, the search finds %v; want two holders", flaw, m)

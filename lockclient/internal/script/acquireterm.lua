@@ -7,7 +7,9 @@
 --         can confirm that id for term.lua.
 --         "paused left" if the term is too young, with the time left in ms.
 --         What acquire.lua returns otherwise, and also if others hold the lock, so that a job is
---         skipped at once and a waiter can join the queue.
+--         skipped at once and a waiter can join the queue. A grant has one more field: the count of
+--         full syncs that the term's notes cover, or -1 without notes. The client compares it with
+--         the server's count after its WAIT, because a sync can finish during the WAIT.
 if ARGV[5] ~= '0' then
 --#include uptime.lua
 end
@@ -34,7 +36,12 @@ local function held_by_others()
 end
 
 local left = began and began + ARGV[2] - now
-if left and left <= 0 then return acquire() end
+if left and left <= 0 then
+  local answer = acquire()
+  if string.sub(answer, 1, 2) ~= '1 ' then return answer end
+--#include termnotes.lua
+  return string.format('%s %.0f', answer, notes and notes.covered or -1)
+end
 if held_by_others() then
   local answer = acquire()
   -- It is a grant if one of the shared holds has expired meanwhile.

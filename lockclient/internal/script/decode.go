@@ -20,7 +20,14 @@ type Answer struct {
 	ExpiresIn time.Duration // time until the first hold ends; negative if unknown
 	Ticket    uint64        // sort key in the queue, for the next Acquire; 0 from Heartbeat
 	Holder    string        // the value of one holder, see DecodeValue
+
+	// FullSyncs is set in a grant with Request.Servers. It is the server's count of full syncs up to
+	// which the term has been reviewed, or NotReviewed.
+	FullSyncs int64
 }
+
+// NotReviewed is the Answer.FullSyncs of a term without notes.
+const NotReviewed = -1
 
 // A MinUptimeError is the reply to Acquire from a Redis that has run for less than the minimum
 // uptime. After a restart Redis may have forgotten locks that are still held.
@@ -47,12 +54,17 @@ func unexpectedReply(source string, reply any) error {
 func DecodeAnswer(reply any) (Answer, error) {
 	s, _ := reply.(string)
 	switch kind, rest, _ := strings.Cut(s, " "); kind {
-	case "1": // granted: "fence since"
-		fence, since, _ := strings.Cut(rest, " ")
+	case "1": // granted: "fence since", or "fence since syncs"
+		fence, rest, _ := strings.Cut(rest, " ")
+		since, syncs, hasSyncs := strings.Cut(rest, " ")
+		if !hasSyncs {
+			syncs = "0"
+		}
 		f, err1 := strconv.ParseUint(fence, 10, 64)
 		ms, err2 := strconv.ParseInt(since, 10, 64)
-		if err1 == nil && err2 == nil && f > 0 {
-			return Answer{Held: true, Fence: f, Since: ms}, nil
+		fullSyncs, err3 := strconv.ParseInt(syncs, 10, 64)
+		if err1 == nil && err2 == nil && err3 == nil && f > 0 {
+			return Answer{Held: true, Fence: f, Since: ms, FullSyncs: fullSyncs}, nil
 		}
 	case "0": // not granted: "position pttl ticket fence holder"
 		f := strings.SplitN(rest, " ", 5)

@@ -15,7 +15,8 @@ func ReadTerm(prefix string, servers int) Call {
 	return c
 }
 
-// ProbeTerm is like ReadTerm, but also makes a write that replicas can confirm.
+// ProbeTerm is like ReadTerm, but also takes the next step of a review (see reviewterm.lua), and makes a
+// write that replicas can confirm.
 func ProbeTerm(prefix string, servers int) Call { return termCall(prefix, servers, "write") }
 
 // RecordTerm is like ReadTerm, but first records the term id if it is current and has no record. A
@@ -33,6 +34,7 @@ type Term struct {
 	Began    int64         // time of the record, in Unix ms on Redis's clock; 0 if there is none
 	Age      time.Duration // time since Began
 	Replicas int           // replicas that respond
+	Reviewed bool          // the term has a record, and no full sync since then has put it in doubt
 }
 
 // DecodeTerm parses the reply to ReadTerm. The error may be a *NoIDError.
@@ -43,7 +45,7 @@ func DecodeTerm(reply any) (Term, error) {
 	}
 	var t Term
 	var age int64
-	if _, err := fmt.Sscan(s, &t.ID, &t.Began, &age, &t.Replicas); err != nil {
+	if _, err := fmt.Sscan(s, &t.ID, &t.Began, &age, &t.Replicas, &t.Reviewed); err != nil {
 		return Term{}, unexpectedReply("term.lua", reply)
 	}
 	const maxAge = 100 * 365 * 24 * time.Hour // keeps a Duration from overflowing

@@ -1,22 +1,73 @@
--- term.lua reads or records the current term, see readterm.lua.
+-- term.lua reads, reviews or records the current term, see readterm.lua.
 --
 -- KEYS  1 the record of the term
 -- ARGV  1 number of servers
---       2 "read"; or "write", to make a write for a WAIT to confirm; or the replication id under
---         which a majority has confirmed a write, to record that term if it is still the current one
--- Returns "id began age replicas", with times in ms. began and age are 0 without a record. replicas
--- is the number of replicas that respond.
-local term_key, servers = KEYS[1], tonumber(ARGV[1])
+--       2 "read"; or "write", to review the term and make a write for a WAIT to confirm; or the
+--         replication id under which a majority has confirmed a write, to record that term if it is
+--         still the current one
+-- Returns "id began age replicas reviewed", with times in ms. began and age are 0 without a record.
+-- replicas is the number of replicas that respond. reviewed is 0 if the notes are missing, or if a full
+-- sync has begun that they do not cover. No grant counts until a review has changed that.
+local term_key, servers, action = KEYS[1], tonumber(ARGV[1]), ARGV[2]
 --#include readterm.lua
-if ARGV[2] == 'write' then
-  redis.call('SET', term_key, record or '')
-elseif ARGV[2] == replid and not began then
-  began = now
-  redis.call('SET', term_key, string.format('%s %s %.0f', replid, ARGV[1], began))
+--#include termnotes.lua
+local function info_field(section, name)
+  local text = redis.pcall('INFO', section)
+  return type(text) == 'string' and string.match(text, name .. ':(%x+)')
 end
+-- Another primary can have had a majority only if fewer than this many replicas have stayed.
+local must_stay = math.floor((servers - 1) / 2)
+local syncs = tonumber(info_field('stats', 'sync_full') or 0)
+
+local function write_notes(covered, pending, offset)
+  local run_id = info_field('server', 'run_id') or ''
+  redis.call('SET', notes_key, string.format('%s|%s|%.0f|%.0f|%.0f', record, run_id, covered, pending, offset))
+  notes = {run_id = run_id, covered = covered, pending = pending, offset = offset}
+end
+
+local function write_record(time)
+  began = time
+  record = string.format('%s %s %.0f', replid, ARGV[1], began)
+  redis.call('SET', term_key, record)
+  write_notes(syncs, syncs, 0)
+end
+
 -- A replica reports every second, and lag is the age of its last report in whole seconds.
-local replicas = 0
-for lag in string.gmatch(info, 'state=online,offset=%d+,lag=(%d+)') do
-  if tonumber(lag) <= 3 then replicas = replicas + 1 end
+local responding = {}
+for address, state, offset, lag in string.gmatch(info, '(ip=[^,]*,port=%d+),state=([%w_]+),offset=(%d+),lag=(%d+)') do
+  if tonumber(lag) <= 3 then
+    table.insert(responding, {address = address, online = state == 'online', offset = tonumber(offset)})
+  end
 end
-return string.format('%s %.0f %.0f %.0f', replid, began or 0, now - (began or now), replicas)
+
+--#include reviewterm.lua
+
+-- A server without replicas also changes its id when it creates or frees its replication backlog, as
+-- for redis-cli --rdb. Unlike a restart, that keeps its run id, and unlike a promotion, it leaves no
+-- second id.
+local function only_id_has_changed()
+  local could_continue = servers == 1 and notes and recorded_began <= now and string.find(info, 'master_replid2:0+\r')
+  return could_continue and notes.run_id == info_field('server', 'run_id')
+end
+
+if action ~= 'read' then
+  if began and not notes then -- a client of v0.14.0 has stored the record
+    write_notes(syncs, syncs, 0)
+  elseif began and must_stay > 0 and syncs ~= notes.covered then
+    review_term()
+  elseif not began and only_id_has_changed() then
+    write_record(recorded_began)
+  end
+end
+if action == 'write' then
+  redis.call('SET', term_key, record or '')
+elseif action == replid and not began then
+  write_record(now)
+end
+
+local replicas = 0
+for _, replica in ipairs(responding) do
+  if replica.online then replicas = replicas + 1 end
+end
+local reviewed = began and notes and (must_stay == 0 or syncs == notes.covered)
+return string.format('%s %.0f %.0f %.0f %.0f', replid, began or 0, now - (began or now), replicas, reviewed and 1 or 0)

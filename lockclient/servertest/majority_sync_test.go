@@ -1,0 +1,152 @@
+package servertest_test
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/slow"
+)
+
+func (h *redisHost) stat(name string) string {
+	return h.admin.InfoMap(h.t.Context(), "stats").Item("Stats", name)
+}
+
+// takeAndRelease returns the error of TryAcquire, or else that of Release.
+func takeAndRelease(t *testing.T, c *lockclient.Client) error {
+	l, err := c.TryAcquire(t.Context(), "free")
+	if err != nil {
+		return err
+	}
+	return l.Release(t.Context())
+}
+
+// A partition cuts off a, and then moves to its successor b. The third server is pointed back at a, which
+// was never demoted and still has its id.
+func TestMajorityPausesAFormerPrimaryThatReturns(t *testing.T) {
+	forEachConnection(t, func(t *testing.T, d *trio, via connection) {
+		a, b, c := d.hosts[0], d.hosts[1], d.hosts[2]
+		former := a.localClient(via, outlastingTTL)
+		a.skipPause()
+		if err := takeAndRelease(t, former); err != nil {
+			t.Fatal(err)
+		}
+		id := a.replicationID()
+
+		d.net.Isolate(a.Host)
+		b.promote()
+		c.follow(b)
+		successor := b.localClient(via, outlastingTTL)
+		b.skipPause()
+		held := holdEach(t, successor)
+
+		d.net.Isolate(b.Host)
+		d.net.Reconnect(a.Host)
+		c.follow(a)
+		for name, opts := range singleHolderLocks {
+			var err error
+			awaitServers(t, "the former primary stops counting on its lost replicas", func() bool {
+				_, err = former.TryAcquire(t.Context(), name, opts...)
+				return !errors.Is(err, lockclient.ErrNotReplicated)
+			})
+			wantCause(t, "a "+name+" that the successor has granted", err, lockclient.CauseNewPrimary)
+			if !held[name].Valid() || a.replicationID() != id {
+				t.Fatal("the successor's lease has ended, or the former primary has a new id, so the test proves nothing")
+			}
+		}
+	})
+}
+
+// Nothing here lets another server lead, so no lock may be refused.
+func TestMajorityDoesNotPauseForResyncsThatLeaveAReplica(t *testing.T) {
+	forEachConnection(t, func(t *testing.T, d *trio, via connection) {
+		a, b, c := d.hosts[0], d.hosts[1], d.hosts[2]
+		client := a.localClient(via, outlastingTTL)
+		a.skipPause()
+		began := a.termBegan()
+		for _, fault := range []struct {
+			name     string
+			cause    func()
+			fullSync bool
+		}{
+			{"nothing", func() {}, false},
+			{"the reboot of one replica", func() { b.restartEmpty(a) }, true},
+			{"the reboot of the other", func() { c.restartEmpty(a) }, true},
+			{"a break of both connections", func() { a.server.Do("CLIENT", "KILL", "TYPE", "replica") }, false},
+			{"a backup", func() { backUp(t, a.server) }, true},
+		} {
+			before := a.stat("sync_full")
+			fault.cause()
+			a.awaitReplicas(2)
+			if fullSync := a.stat("sync_full") != before; fullSync != fault.fullSync {
+				t.Fatalf("after %s, a full sync has happened: %v, want %v", fault.name, fullSync, fault.fullSync)
+			}
+			if err := takeAndRelease(t, client); err != nil || !a.termBegan().Equal(began) {
+				t.Fatalf("after %s, a free lock got %v in the term of %v, want nil in that of %v", fault.name, err, a.termBegan(), began)
+			}
+		}
+	})
+}
+
+// backUp asks for a snapshot as redis-cli --rdb does.
+func backUp(t *testing.T, s *locktest.Server) {
+	t.Helper()
+	conn := locktest.Must[net.Conn](t)(net.Dial("tcp", s.Addr))
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(time.Minute))
+	fmt.Fprint(conn, "SYNC\r\n")
+	if _, err := bufio.NewReader(conn).ReadString('$'); err != nil {
+		t.Fatalf("no snapshot arrived: %v", err)
+	}
+}
+
+// A server without replicas changes its replication id for a backup, and again when it frees the backlog.
+func TestMajorityOfOnePausesOnlyAfterARestartOrFlush(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	h := &redisHost{t: t, name: "a", server: locktest.StartRedis(t)}
+	h.admin = h.server.Admin()
+	h.server.Do("CONFIG", "SET", "repl-diskless-sync", "no")
+	client := locktest.Started(t, lockclient.Config{URL: "redis://" + h.server.Addr, TTL: outlastingTTL, MajorityOf: 1})
+	for _, event := range []struct {
+		name  string
+		cause func()
+		newID bool
+		want  lockclient.Cause
+	}{
+		{"a backup", func() { backUp(t, h.server) }, true, granted},
+		{"the end of the backlog", func() {
+			id := h.replicationID()
+			h.server.Do("CONFIG", "SET", "repl-backlog-ttl", 1)
+			awaitServers(t, "the backlog is freed", func() bool { return h.replicationID() != id })
+		}, true, granted},
+		{"a flush", func() { h.server.Do("FLUSHALL") }, false, lockclient.CauseNewPrimary},
+		{"a restart from a snapshot", func() {
+			h.server.Do("SAVE")
+			h.restart(nil)
+			awaitServers(t, "the client has reconnected", func() bool {
+				_, err := client.Inspect(t.Context(), "free")
+				return err == nil
+			})
+		}, true, lockclient.CauseNewPrimary},
+	} {
+		h.skipPause()
+		if err := takeAndRelease(t, client); err != nil {
+			t.Fatalf("before %s, a free lock got %v, want nil", event.name, err)
+		}
+		id := h.replicationID()
+		event.cause()
+		if newID := h.replicationID() != id; newID != event.newID {
+			t.Fatalf("after %s, the id has changed: %v, want %v", event.name, newID, event.newID)
+		}
+		wantCause(t, "a free lock after "+event.name, takeAndRelease(t, client), event.want)
+		if h.termBegan().IsZero() {
+			t.Errorf("after %s, the record lacks the current id, so a client of v0.14.0 would begin a pause", event.name)
+		}
+	}
+}
