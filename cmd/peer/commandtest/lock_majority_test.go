@@ -38,3 +38,22 @@ func TestErrorOnAnotherRedisSaysHowToTurnOffTheHostsMajority(t *testing.T) {
 		}
 	}
 }
+
+// A new Redis pauses a job for its time to live. Only a terminal is told why.
+func TestJobExplainsThePauseAtATerminalButNotToCron(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.Start(t)
+	s := openShell(t, r)
+	s.enter("PEER_REDIS_MAJORITY_OF=1 peer job --at-least 1m nightly -- true\n")
+	s.expect("locks are paused for another")
+	s.enter(keyInterrupt)
+	s.expect("$ ")
+
+	cron := peerLock(t, r, "--ttl=3s", "--at-least=1s", "hourly", "--", "true")
+	cron.Args[1] = "job"
+	cron.Env = append(cron.Env, "PEER_REDIS_MAJORITY_OF=1", "PEER_REDIS_PREFIX=other:")
+	if code := cron.run(); code != 0 || cron.errOut.String() != "" {
+		t.Errorf("under cron: status %d, stderr %q; want 0 and no output", code, cron.errOut.String())
+	}
+}

@@ -95,8 +95,10 @@ func (a *Attempt) storeMinHold(ctx context.Context, held locker.Hold) (locker.Ho
 	if u, ok := lockinfo.UnavailableOf(err); ok {
 		code = exit.CodeOfRedis(u)
 	}
-	return nil, exit.WithCode(code, fmt.Errorf("%s: COMMAND was not started, because --at-least could not be stored: %w", a.spec.Out.Name, err))
+	return nil, exit.WithCode(code, fmt.Errorf("%s: %w: %w", a.spec.Out.Name, errMinHoldNotStored, err))
 }
+
+var errMinHoldNotStored = errors.New("COMMAND was not started, because --at-least could not be stored")
 
 // releaseUnused frees a lock under which COMMAND has not run, so that another host can run it.
 func (a *Attempt) releaseUnused(held locker.Hold) {

@@ -3,6 +3,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -45,8 +46,8 @@ func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error)
 	defer quiet.stop()
 
 	var giveUpAt, lastFailure time.Time
+	var doubt holderDoubt
 	extensionLeft := maxPrimaryWaits * a.request.TTL
-	afterOutage := false
 	for failures := 0; ; failures++ {
 		held, err := a.acquireOnce(ctx, quiet)
 		if failures == 0 {
@@ -60,16 +61,20 @@ func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error)
 		}
 		lastFailure = time.Now()
 		pause := min(connectBackoff.Jittered(failures), time.Until(giveUpAt))
+		refusal, isHeld := errors.AsType[*lockclient.HeldError](err)
 		switch {
 		case errors.Is(err, errLate):
 			return nil, err
-		case afterOutage && a.spec.Wait == 0 && errors.Is(err, lockclient.ErrHeld):
-			// The holder may be a request whose reply the outage has cut off. If all hosts took
-			// that for a running job, the job would run nowhere.
+		case isHeld && a.spec.Wait == 0:
+			if !doubt.asksAgain(refusal.Holder, pause > 0) {
+				return nil, cmp.Or(doubt.unstored, err)
+			}
 			pause = abandonedGrantWait
-			afterOutage = false
 		case a.isUnavailable(err) && pause > 0:
-			afterOutage = true
+			doubt.recordFailure(err)
+			if isNewPrimary(err) && a.spec.Wait == 0 && quiet.delay == 0 {
+				quiet.showPause(err)
+			}
 		default:
 			return held, err
 		}
@@ -163,6 +168,14 @@ type quietObserver struct {
 
 	mu      sync.Mutex
 	pending *time.Timer // shows the current outage; nil if there is none
+
+	pauseShown sync.Once
+}
+
+// showPause explains the pause of a new primary, once. A request that does not wait for the lock
+// returns that error instead of reporting it to its observer.
+func (o *quietObserver) showPause(why error) {
+	o.pauseShown.Do(func() { o.waitObserver.Retrying(why) })
 }
 
 func (o *quietObserver) Retrying(why error) {

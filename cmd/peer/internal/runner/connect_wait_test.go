@@ -37,6 +37,8 @@ func TestConnectWaitOptionLimitsRetriesWhileRedisIsDown(t *testing.T) {
 	down := &lockclient.UnavailableError{Cause: lockclient.CauseRefused, Err: errors.New("no")}
 	held := &lockclient.HeldError{Name: "demo"}
 	paused := &lockclient.UnavailableError{Cause: lockclient.CauseNewPrimary, Err: errors.New("wait")}
+	lagging := &lockclient.UnavailableError{Cause: lockclient.CauseReadOnly, Err: lockclient.ErrNotReplicated}
+	unstored := exit.WithCode(exit.Unavailable, errMinHoldNotStored)
 	// until makes the locker return first until d has elapsed, and second after that.
 	until := func(d time.Duration, first, second error) func(time.Duration, locker.Observer) error {
 		return func(elapsed time.Duration, _ locker.Observer) error {
@@ -71,8 +73,14 @@ func TestConnectWaitOptionLimitsRetriesWhileRedisIsDown(t *testing.T) {
 		"held by a request that the outage has cut off": {time.Minute, func(elapsed time.Duration, o locker.Observer) error {
 			return until(20*time.Second, down, until(21500*time.Millisecond, held, nil)(elapsed, o))(elapsed, o)
 		}, exit.OK, 22 * time.Second, 23 * time.Second, 0},
-		"a new primary":                 {time.Second, until(25*time.Second, paused, nil), exit.OK, 25 * time.Second, 26 * time.Second, 0},
-		"one new primary after another": {time.Second, until(time.Hour, paused, nil), exit.Unavailable, 31 * time.Second, 31 * time.Second, 0},
+		"held by one unconfirmed grant after another": {time.Minute, func(elapsed time.Duration, o locker.Observer) error {
+			shortLived := &lockclient.HeldError{Holder: lockclient.Holder{Since: time.Now()}}
+			return until(time.Millisecond, lagging, until(20*time.Second, shortLived, nil)(elapsed, o))(elapsed, o)
+		}, exit.OK, 20 * time.Second, 22 * time.Second, 0},
+		"held after a lag":                        {time.Minute, until(20*time.Second, lagging, held), exit.Timeout, 22 * time.Second, 23 * time.Second, 0},
+		"held after --at-least was not confirmed": {time.Minute, until(time.Millisecond, unstored, held), exit.Unavailable, 2 * time.Second, 3 * time.Second, 0},
+		"a new primary":                           {time.Second, until(25*time.Second, paused, nil), exit.OK, 25 * time.Second, 26 * time.Second, 0},
+		"one new primary after another":           {time.Second, until(time.Hour, paused, nil), exit.Unavailable, 31 * time.Second, 31 * time.Second, 0},
 		"a new primary in the queue": {time.Second, func(_ time.Duration, o locker.Observer) error {
 			o.Retrying(down)
 			o.Retrying(paused)
