@@ -35,7 +35,7 @@ quotes it runs on every host. For failed and missed runs, see ` + "`peer help ru
 			# every night; the status warns if it fails, or has not started again after 26 hours
 			peer job --at-least 10m --at-most 6h --expect 26h nightly -- sh -c 'backup'
 			# every minute
-			peer job --at-least 30s --connect-wait 20s --at-most 10m orders -- ./export.sh`,
+			peer job --at-least 30s --ttl 1m --connect-wait 20s --at-most 10m orders -- ./export.sh`,
 		ExitCodes:   []int{exit.Unavailable, exit.LockLost, exit.Refused, exit.Config, exit.Overran, exit.NotRunnable, exit.NotFound, exit.Signal},
 		Group:       groupLock,
 		Page:        "cron",
