@@ -30,7 +30,7 @@ const (
 //
 // A Client runs these goroutines: one that pings Redis, one that calls OnEvent if that is set, one
 // that periodically resolves host names, one that follows the primary if there are Sentinels, one
-// for Config.MajorityOf, two for each subscription (from the first waiter on), and short-lived ones:
+// each for Config.MajorityOf and Config.OnForecast, two for each subscription (from the first waiter on), and short-lived ones:
 // for each batch of commands, for renewals, for the heartbeats of waiters, and to withdraw abandoned
 // requests. Close waits for all of them.
 type Client struct {
@@ -99,6 +99,9 @@ func (c *Client) open() (err error) {
 	c.store.Start()
 	if c.majority > 0 {
 		c.store.tasks.Go(c.terms.run)
+	}
+	if c.cfg.OnForecast != nil && c.store.HasSentinels() {
+		c.store.tasks.Go(c.forecastLoop)
 	}
 	return nil
 }

@@ -105,6 +105,11 @@ type Config struct {
 	// OnEvent is called for every event, in order, from one goroutine. It may
 	// use the client, but must not call Close. Default: none.
 	OnEvent func(Event)
+	// OnForecast makes the client monitor Redis, as an agent does. If URL lists Sentinels, the client
+	// questions them every 30 s, and calls it with the result from one goroutine; it must not call
+	// Close. Examine calls it once, after it has also tried each replica. With MajorityOf, an idle
+	// client also writes every 10 s, so that Stats shows replicas that lag. Default: none.
+	OnForecast func(Forecast)
 	// Rand is the source of the client's random ID. Default: crypto/rand.Reader.
 	Rand io.Reader
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/internal/advisory"
+	"github.com/peerhq/peer/lockclient/internal/failover"
 )
 
 const (
@@ -58,12 +59,25 @@ var infoFields = []string{
 func Examine(ctx context.Context, cfg Config) (Server, error) {
 	cfg.OnEvent = nil
 	cfg.Logger = nil
+	onForecast := cfg.OnForecast
+	cfg.OnForecast = nil
 	c, err := Start(cfg)
 	if err != nil {
 		return Server{}, err
 	}
 	defer c.Close()
-	s := Server{Addr: c.store.Addr}
+	if onForecast == nil || !c.store.HasSentinels() {
+		return c.examine(ctx)
+	}
+	survey := make(chan failover.Survey, 1)
+	go func() { survey <- c.examineFailover(ctx) }()
+	s, err := c.examine(ctx)
+	onForecast(c.judge(<-survey, s.Term))
+	return s, err
+}
+
+func (c *Client) examine(ctx context.Context) (s Server, err error) {
+	s.Addr = c.store.Addr
 	for i := range 3 {
 		took, err := c.store.Ping(ctx)
 		if err != nil {
@@ -73,7 +87,7 @@ func Examine(ctx context.Context, cfg Config) (Server, error) {
 			s.RoundTrip = took
 		}
 	}
-	if cfg.QuietAfterStart > 0 { // report the quiet time, which checkHandover would wait for
+	if c.cfg.QuietAfterStart > 0 { // report the quiet time, which checkHandover would wait for
 		_, err := c.Mark(ctx)
 		if u, ok := errors.AsType[*UnavailableError](err); ok && u.Cause == CauseStarted {
 			return s, acquireError{err: err}

@@ -65,15 +65,23 @@ func (c *Client) runConfirmed(ctx context.Context, call script.Call, confirm bac
 }
 
 // checkConfirmed returns an error unless a majority has the write whose result is r.
-func (c *Client) checkConfirmed(r backend.Result) error {
+func (c *Client) checkConfirmed(r backend.Result) error { return c.checkConfirmedBy(r, 0) }
+
+// checkConfirmedBy is checkConfirmed if that many replicas are known to respond.
+func (c *Client) checkConfirmedBy(r backend.Result, responding int) error {
 	if r.Confirmed >= c.majority.replicas() {
+		c.terms.recordConfirmation()
 		return nil
 	}
 	c.terms.doubtMajority()
-	return asUnavailable(&backend.Error{
-		Addr: c.store.Addr, Cause: backend.CauseReadOnly, Action: backend.Retry, Err: noMajorityError{r.Confirmed, c.majority},
-		Fix: "start or reconnect the missing Redis servers; `INFO replication` lists the connected ones",
-	}, "")
+	addr, hint := c.store.Primary()
+	fix := fmt.Sprintf("check that the other Redis servers are running and connected, and lag by less than %v; `INFO replication` lists them", maxReplicaWait)
+	cause := noMajorityError{confirmed: r.Confirmed, majority: c.majority}
+	if responding >= c.majority.replicas() {
+		cause.lagging = true
+		fix = "check the load and the disks of the replicas, and the network to them"
+	}
+	return asUnavailable(&backend.Error{Addr: addr, Cause: backend.CauseReadOnly, Action: backend.Retry, Err: cause, Fix: fix + hint}, "")
 }
 
 // confirmedOutcome is outcomeErr for a renewal, which fails unless a majority has it.
@@ -88,11 +96,16 @@ func (c *Client) confirmedOutcome(r backend.Result) error {
 type noMajorityError struct {
 	confirmed int
 	majority  majority
+	lagging   bool // enough replicas are connected
 }
 
 func (e noMajorityError) Error() string {
-	return fmt.Sprintf("the primary has no majority: %d of %d replicas confirmed a write, and %s: %d requires %d",
+	text := fmt.Sprintf("the primary has no majority: %d of %d replicas confirmed a write, and %s: %d requires %d",
 		e.confirmed, e.majority-1, backend.MajoritySetting(), e.majority, e.majority.replicas())
+	if e.lagging {
+		text += fmt.Sprintf("; the replicas are connected, but lag by more than %v", maxReplicaWait)
+	}
+	return text
 }
 
 func (noMajorityError) Unwrap() error { return ErrNotReplicated }

@@ -28,6 +28,7 @@ type fakePrimary struct {
 	waits    int               // WAIT commands so far
 	refusals map[string]string // error replies, by command
 
+	lagging   bool // the replicas are listed, but confirm nothing
 	fullSyncs int
 	listed    []string // more replicas for INFO to list, from "port=" on
 	offset    int      // grows with each WAIT, and the replicas keep up with it
@@ -68,6 +69,9 @@ func (p *fakePrimary) answer(c *server.Peer, cmd string, args ...string) bool {
 		}
 	}
 	replicas, refusal, info := p.replicas, p.refusals[cmd], p.info()
+	if p.lagging {
+		replicas = 0
+	}
 	p.mu.Unlock()
 	switch {
 	case refusal != "":

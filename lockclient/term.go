@@ -63,14 +63,14 @@ func (c *Client) confirmTerm(ctx context.Context) (script.Term, error) {
 func (c *Client) probeTerm(ctx context.Context) (script.Term, error) {
 	probe := c.runConfirmed(ctx, script.ProbeTerm(c.cfg.Prefix, c.cfg.MajorityOf), c.majority.within(maxReplicaWait))
 	term, err := c.decodeTerm(probe)
-	switch {
-	case err != nil:
+	if err != nil {
 		return term, err
-	case term.Began == 0:
-		return c.recordTerm(ctx, term.ID, probe)
 	}
 	term.Replicas = max(term.Replicas, probe.Confirmed) // a replica may have connected during the WAIT
-	return term, c.checkConfirmed(probe)
+	if err := c.checkConfirmedBy(probe, term.Replicas); err != nil || term.Began != 0 {
+		return term, err
+	}
+	return c.recordTerm(ctx, term.ID, probe)
 }
 
 // recordTerm records the term id, if a majority has confirmed probe, a write of that term.
@@ -96,6 +96,9 @@ const (
 	termRetryInterval = 250 * time.Millisecond
 	// firstTermCheckDelay spares a short-lived process the check.
 	firstTermCheckDelay = 50 * time.Millisecond
+	// lagCheckInterval is how long a client with Config.OnForecast goes without a confirmed write. A
+	// replica that lags keeps reporting every second, so only a write reveals it.
+	lagCheckInterval = 10 * time.Second
 )
 
 // A termWatcher records each new term, so that the pause runs out even if nobody asks for a lock. It
@@ -104,9 +107,10 @@ const (
 //
 // Without Config.MajorityOf it does not run, and its state is zero.
 type termWatcher struct {
-	c       *Client
-	wake    chan struct{} // capacity 1
-	doubted atomic.Bool   // a write was not confirmed since the last check
+	c         *Client
+	wake      chan struct{} // capacity 1
+	doubted   atomic.Bool   // a write was not confirmed since the last check
+	confirmed atomic.Bool   // a write was confirmed since the last check
 
 	mu      sync.Mutex
 	term    Term
@@ -124,6 +128,8 @@ func (w *termWatcher) checkSoon() {
 // doubtMajority makes the next check test the replicas with a write. They may respond, but lag.
 func (w *termWatcher) doubtMajority() { w.doubted.Store(true) }
 
+func (w *termWatcher) recordConfirmation() { w.confirmed.Store(true) }
+
 // state returns the term, and why a lock with the client's own time to live cannot be granted, or nil.
 func (w *termWatcher) state() (Term, error) {
 	w.mu.Lock()
@@ -140,13 +146,19 @@ func (w *termWatcher) run() {
 	ctx := w.c.store.lifetime
 	var logged script.Term
 	mustWrite := true // the first check also tests the permission for WAIT
+	watchesLag := w.c.cfg.OnForecast != nil && w.c.majority.replicas() > 0
+	lastConfirmed := time.Now()
 	for pause := firstTermCheckDelay; w.sleep(ctx, pause); {
 		check := w.c.readTerm
 		doubted := w.doubted.Swap(false)
-		if doubted || mustWrite {
+		mayLag := watchesLag && !w.confirmed.Load() && time.Since(lastConfirmed) >= lagCheckInterval
+		if doubted || mustWrite || mayLag {
 			check = w.c.confirmTerm
 		}
 		term, err := check(ctx)
+		if w.confirmed.Swap(false) {
+			lastConfirmed = time.Now()
+		}
 		mustWrite = err != nil
 		pause = termCheckInterval
 		unsettled := err != nil || term.Began == 0

@@ -5,6 +5,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -33,6 +34,7 @@ type fakeSentinel struct {
 	epoch   int
 	alone   bool // reports no other Sentinels
 	asked   int
+	surveys int // questions about the replicas
 }
 
 func inSentinelEnv(t *testing.T, f func(t *testing.T, w *sentinelEnv)) {
@@ -63,6 +65,9 @@ func (w *sentinelEnv) answer(p *fakeSentinel, c *server.Peer, question string) {
 		c.WriteStrings([]string{"ip", "10.0.0.1", "port", "6379", "config-epoch", fmt.Sprint(p.epoch)})
 	case "get-master-addr-by-name":
 		c.WriteStrings(strings.Split(p.primary, ":"))
+	case "replicas":
+		p.surveys++
+		c.WriteLen(0)
 	case "sentinels":
 		if p.alone {
 			c.WriteLen(0)
@@ -315,5 +320,24 @@ func TestSentinelsWorkOnASlowLink(t *testing.T) {
 	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
 		w.Net.SetDefault(memnet.Link{Latency: 700 * time.Millisecond})
 		locktest.Hold(t, w.listing(3), "demo")
+	})
+}
+
+func TestOnlyAMonitoringClientSurveysTheSentinels(t *testing.T) {
+	inSentinelEnv(t, func(t *testing.T, w *sentinelEnv) {
+		w.uses(w.listing(3), w.a)
+		var forecasts atomic.Int32
+		w.Client("c", func(cfg *lockclient.Config) {
+			cfg.URL = "redis+sentinel://" + w.sentinels[0].Addr() + "/main"
+			cfg.OnForecast = func(lockclient.Forecast) { forecasts.Add(1) }
+		})
+		time.Sleep(2 * time.Minute)
+		for i, p := range w.sentinels {
+			p.mu.Lock()
+			if p.surveys != 4 || forecasts.Load() != 4 {
+				t.Errorf("in two minutes, Sentinel %d got %d surveys, which gave %d forecasts; want 4 of each", i, p.surveys, forecasts.Load())
+			}
+			p.mu.Unlock()
+		}
 	})
 }

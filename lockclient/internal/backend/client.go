@@ -131,9 +131,10 @@ func (b *Backend) newSentinelClient(opt *redis.UniversalOptions) *redis.Client {
 		clientOpt.MaintNotificationsConfig = noNotifications()
 		return redis.NewClient(&clientOpt)
 	})
+	b.sentinels.serverOptions = *opt.Simple()
 	opt.Dialer = b.dialer.wrap(func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return b.sentinels.dial(ctx, func(ctx context.Context, primary term) (net.Conn, error) {
-			return b.dialer.openLimited(ctx, target{network: network, addr: primary.addr, announcer: "the Sentinels announce", lifetime: primary})
+			return b.dialer.openLimited(ctx, target{network: network, addr: primary.addr, announcer: sentinelsAnnounce, lifetime: primary})
 		})
 	})
 	return redis.NewClient(opt.Simple())

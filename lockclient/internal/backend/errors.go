@@ -13,6 +13,7 @@ import (
 
 	"github.com/peerhq/peer/internal/naming"
 	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/lockclient/internal/failover"
 )
 
 // ErrClosed is the error of all calls after Disconnect.
@@ -109,7 +110,7 @@ func classifyError(addr string, err error) error {
 	case neterr.Refused(err):
 		e.Cause = CauseRefused
 		e.text = "nothing is listening on that address"
-		e.Fix = "is redis-server running there?"
+		e.Fix = "is redis-server running there?" + bindHint(addr)
 		e.notExecuted = true
 	case errors.Is(err, os.ErrNotExist):
 		e.Cause = CauseRefused
@@ -150,6 +151,26 @@ func classifyError(addr string, err error) error {
 	return e
 }
 
+// bindHint follows the advice for a connection to addr that was refused.
+func bindHint(addr string) string {
+	_, _, err := net.SplitHostPort(addr)
+	if err != nil || failover.IsLoopback(addr) {
+		return ""
+	}
+	return " If so, add this address to its `bind` setting, which by default allows only loopback"
+}
+
+// sentinelsAnnounce is the dialError.announcer of a server that the Sentinels have named.
+const sentinelsAnnounce = "the Sentinels announce"
+
+// loopbackHint follows the advice for a server that the Sentinels have named.
+func loopbackHint(addr string) string {
+	if !failover.IsLoopback(addr) {
+		return ""
+	}
+	return "; a loopback address from the Sentinels leads each host to itself, so check `sentinel monitor`"
+}
+
 // isBroken reports whether err means that the connection was closed, by either side.
 func isBroken(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.ErrClosedPipe) ||
@@ -181,6 +202,12 @@ func (d *dialError) classify() error {
 	case e.replied, e.Fix == dnsFix, neterr.AddrNotAvailable(d.err):
 	case !d.handshake && d.announcer != "":
 		e.Fix = d.announcer + " this address: it must be up, and reachable from this host"
+		if e.Cause == CauseRefused && bindHint(d.addr) != "" {
+			e.Fix += ", and its `bind` setting must include this address"
+		}
+		if d.announcer == sentinelsAnnounce {
+			e.Fix += loopbackHint(d.addr)
+		}
 	case !d.handshake:
 	case otherName:
 		e.Cause = CauseTLS

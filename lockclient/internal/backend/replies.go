@@ -120,6 +120,9 @@ var replyRules = []replyRule{
 	{"ERR This Valkey command is not allowed from script", Final, CauseCommand, refusedInScript, scriptFix},
 }
 
+// firstCommands are the commands with which a client finds out that its server is not Redis itself.
+var firstCommands = []string{"EVALSHA", "EVAL", "SCAN", "SELECT"}
+
 // passwordOptions names the places where a password can be given.
 func passwordOptions() string {
 	return naming.Choose(
@@ -156,7 +159,11 @@ func classifyReply(addr string, err error, text string) *Error {
 		case m.cause == CausePermission:
 			e.text = describeMissingRight(e.text)
 		case strings.Contains(m.text, "%s"):
-			e.text = fmt.Sprintf(m.text, quotedCommand(e.text))
+			command := quotedCommand(e.text)
+			e.text = fmt.Sprintf(m.text, command)
+			if slices.Contains(firstCommands, command) {
+				e.Fix = "if it is a Sentinel, write redis+sentinel://HOST/NAME in the redis url; otherwise " + e.Fix
+			}
 		default:
 			e.text = m.text
 		}

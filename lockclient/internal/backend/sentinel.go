@@ -46,6 +46,8 @@ type sentinels struct {
 	name      string                          // name under which the Sentinels monitor the primary
 	newClient func(addr string) *redis.Client // creates a Sentinel's client, without connecting
 	listed    []*sentinel                     // the Sentinels in the URL
+	// serverOptions are the options for a Redis server, without an address or a dialer.
+	serverOptions redis.Options
 
 	mu         sync.Mutex
 	discovered []*sentinel   // further Sentinels that a listed one has reported
@@ -371,7 +373,7 @@ func sentinelError(addr string, err error) error {
 	case e.Cause == CauseCommand:
 		e.Fix = "list Sentinels in the redis url, or write redis:// in it"
 	case e.Cause == CauseRefused:
-		e.Fix = "is a Sentinel running there?"
+		e.Fix = "is a Sentinel running there?" + bindHint(addr)
 	}
 	return e
 }

@@ -225,3 +225,15 @@ func (k *Keys) publisher(sharded bool) (command, channelPrefix string) {
 	}
 	return "PUBLISH", k.prefix + "process:"
 }
+
+// MissingRights returns the call that lists the commands which the user may not run on the lock k.
+// majority includes those of Request.Servers.
+func (k *Keys) MissingRights(channel string, majority bool) Call {
+	scope := "plain"
+	if majority {
+		scope = "majority"
+	}
+	c := rights.call(k, k.all[:1], channel, scope)
+	c.ReadOnly = true
+	return c
+}

@@ -44,6 +44,7 @@ var (
 	beat         = load("beat.lua")
 	inspect      = load("inspect.lua")
 	force        = load("force.lua")
+	rights       = load("rights.lua")
 )
 
 // A program is a script with its includes, and without comments: the server stores the text.

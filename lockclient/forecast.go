@@ -1,0 +1,66 @@
+package lockclient
+
+import (
+	"context"
+	"time"
+
+	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/lockclient/internal/backend"
+	"github.com/peerhq/peer/lockclient/internal/failover"
+	"github.com/peerhq/peer/lockclient/internal/script"
+)
+
+// A Forecast says whether locks would return if the host of the primary died now, judging by what the
+// Sentinels report. See Config.OnForecast.
+//
+// If Survives is false and Problem is empty, the answer is unknown. That includes a failover in
+// progress, and a primary that lacks replicas for Config.MajorityOf, which Term shows.
+type Forecast struct {
+	Primary  string // the address that the Sentinels name; empty if none has answered
+	Survives bool
+	// Problem says why locks would not return, and Fix what to do about it.
+	Problem, Fix string
+	// Conflict is set if the Sentinels name different primaries, or a loopback address. It includes
+	// its fix.
+	Conflict string
+	// Notes say what was not checked, and why.
+	Notes []string
+}
+
+const (
+	// forecastInterval lets a forecast show a change within a minute, because Sentinel needs up to ten
+	// seconds to see one.
+	forecastInterval = 30 * time.Second
+	// firstForecastDelay gives the client time to learn its term.
+	firstForecastDelay = 3 * time.Second
+)
+
+// forecastLoop calls Config.OnForecast until the client closes.
+func (c *Client) forecastLoop() {
+	ctx := c.store.lifetime
+	for pause := firstForecastDelay; retry.Sleep(ctx, pause); pause = forecastInterval {
+		survey := c.store.Survey(ctx)
+		term, _ := c.terms.state()
+		if ctx.Err() == nil {
+			c.cfg.OnForecast(c.judge(survey, term))
+		}
+	}
+}
+
+// examineFailover returns the survey for Examine, which also tries the replicas.
+func (c *Client) examineFailover(ctx context.Context) failover.Survey {
+	survey := c.store.Survey(ctx)
+	keys := script.KeysOf(c.cfg.Prefix, testLock)
+	rights := keys.MissingRights(keys.Channel(false, c.id), c.majority > 0)
+	if replicas := failover.Promotable(survey); len(replicas) > 0 {
+		survey.Trials = c.store.TryReplicas(ctx, replicas, backend.Command(rights))
+	}
+	return survey
+}
+
+func (c *Client) judge(survey failover.Survey, term Term) Forecast {
+	survey.Servers = c.cfg.MajorityOf
+	survey.Connected = term.Replicas
+	v := failover.Judge(survey)
+	return Forecast{Primary: survey.Primary, Survives: v.Survives, Problem: v.Reason, Fix: v.Fix, Conflict: v.Conflict, Notes: v.Notes}
+}

@@ -1,0 +1,140 @@
+package failover
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// A Verdict is the answer. If Survives is false and there is no Problem, the answer is unknown, or
+// another report already gives it.
+type Verdict struct {
+	Survives bool
+	Problem
+	Conflict string   // the Sentinels name different primaries, or one that differs from host to host
+	Notes    []string // what was not checked, and why
+}
+
+// A Problem is why locks would not return, and what to do about it. The zero value is none.
+type Problem struct{ Reason, Fix string }
+
+// A judge applies the rules to one Survey.
+type judge struct {
+	Survey
+	announced []string // the Sentinels' addresses, as the others know them
+	// lostHost is the primary's host. It is empty if all servers and Sentinels share it, as on a
+	// developer's machine or behind one NAT, where addresses do not tell hosts apart.
+	lostHost string
+}
+
+// Judge returns the Verdict on s.
+func Judge(s Survey) Verdict {
+	j := newJudge(s)
+	v := Verdict{Conflict: j.conflict()}
+	candidates := j.candidates()
+	switch {
+	case j.isLone():
+		v.Notes = append(v.Notes, "there is only one Sentinel, so Redis cannot fail over if that Sentinel's host dies")
+		return v
+	case j.isFailingOver():
+		return v
+	case slices.ContainsFunc(s.Sentinels, func(s Sentinel) bool { return s.Primary != "" && (s.Master == nil || s.Others == nil) }):
+		v.Notes = append(v.Notes, "the Sentinels are not checked: add +sentinel|master and +sentinel|sentinels to the ACL of their user")
+		return v
+	}
+	// One Sentinel that can lead the failover is enough, because the others give way to it after a try.
+	var problems []Problem
+	for _, candidate := range candidates {
+		problem := j.checkVotes(candidate)
+		known := true
+		if problem.Reason == "" {
+			problem, known = j.checkReplicas(candidate)
+		}
+		if problem.Reason != "" {
+			problems = append(problems, problem)
+		}
+		v.Survives = v.Survives || problem.Reason == "" && known
+	}
+	if len(problems) > 0 && len(problems) == len(candidates) {
+		v.Problem = problems[0]
+		return v
+	}
+	if slices.ContainsFunc(candidates, func(s Sentinel) bool { return s.Replicas == nil }) {
+		v.Notes = append(v.Notes, "the replicas are not checked for a failover: add +sentinel|replicas to the ACL of the Sentinels' user")
+	}
+	v.Problem = j.checkClient()
+	v.Survives = v.Survives && v.Reason == ""
+	return v
+}
+
+func newJudge(s Survey) judge {
+	j := judge{Survey: s}
+	for _, sentinel := range s.Sentinels {
+		for _, other := range sentinel.Others {
+			j.announced = append(j.announced, other.Addr())
+		}
+		elsewhere := func(i Instance) bool { return s.machineOf(i.Addr()) != s.machineOf(s.Primary) }
+		if slices.ContainsFunc(sentinel.Others, elsewhere) || slices.ContainsFunc(sentinel.Replicas, elsewhere) {
+			j.lostHost = s.machineOf(s.Primary)
+		}
+	}
+	return j
+}
+
+func (j judge) isLost(addr string) bool { return j.lostHost != "" && j.machineOf(addr) == j.lostHost }
+
+// isSurvivor reports whether the Sentinel at addr is known to be on another host than the primary.
+func (j judge) isSurvivor(addr string) bool {
+	return !j.isLost(addr) && slices.ContainsFunc(j.announced, func(announced string) bool { return j.Same(addr, announced) })
+}
+
+// monitorsAnother reports whether s has named another primary than the one in use.
+func (j judge) monitorsAnother(s Sentinel) bool {
+	return s.Primary != "" && !j.Same(s.Primary, j.Primary)
+}
+
+func (j judge) listed() []Sentinel {
+	return slices.DeleteFunc(slices.Clone(j.Sentinels), func(s Sentinel) bool { return !s.Listed })
+}
+
+// isLone reports whether the user has chosen to run a single Sentinel.
+func (j judge) isLone() bool {
+	listed := j.listed()
+	return len(listed) == 1 && listed[0].Master["num-other-sentinels"] == "0"
+}
+
+func (j judge) isFailingOver() bool {
+	return slices.ContainsFunc(j.Sentinels, func(s Sentinel) bool { return s.Master.hasAnyFlag("failover_in_progress") })
+}
+
+// candidates returns the Sentinels whose answers show whether one could lead the failover. These are the
+// known survivors. If none has answered, the rest stand in for them: a Sentinel on the primary's host,
+// or one that the URL reaches under another address.
+func (j judge) candidates() []Sentinel {
+	all := slices.DeleteFunc(slices.Clone(j.Sentinels), func(s Sentinel) bool { return s.Primary == "" || j.monitorsAnother(s) })
+	survivors := slices.DeleteFunc(slices.Clone(all), func(s Sentinel) bool { return !j.isSurvivor(s.Addr) })
+	if len(survivors) > 0 {
+		return survivors
+	}
+	return all
+}
+
+// conflict returns Verdict.Conflict.
+func (j judge) conflict() string {
+	var claims []string
+	differ := false
+	for _, s := range j.Sentinels {
+		if IsLoopback(s.Primary) && !isLoopbackHost(j.machineOf(s.Addr)) {
+			return fmt.Sprintf("the Sentinel at %s names %s as the primary, a loopback address that leads each host to its own Redis; "+
+				"give `sentinel monitor` the primary's address on the network", s.Addr, s.Primary)
+		}
+		if s.Primary != "" {
+			claims = append(claims, s.Addr+" names "+s.Primary)
+			differ = differ || j.monitorsAnother(s)
+		}
+	}
+	if !differ || j.isFailingOver() {
+		return ""
+	}
+	return "the Sentinels name different primaries: " + strings.Join(claims, ", ") + "; if this lasts, correct `sentinel monitor` where it is wrong"
+}
