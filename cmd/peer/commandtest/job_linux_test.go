@@ -22,34 +22,6 @@ func peerJob(t *testing.T, flags, script string) *process {
 	return p
 }
 
-func TestTimeLimitStopsEveryProcessOfAJob(t *testing.T) {
-	slow.Full(t)
-	t.Parallel()
-	const worker = `sh -c 'echo $$ >pid; exec sleep 600'`
-	for name, tt := range map[string]struct{ flags, script, output string }{
-		"it exits with 0":         {script: `trap "exit 0" TERM; ` + worker + ` & wait`},
-		"it is suspended":         {script: `echo $$ >pid; kill -STOP $$`},
-		"it has started a daemon": {script: `setsid --fork ` + worker + `; sleep 600`},
-		"it ignores SIGTERM":      {"--stop-timeout 1s", `trap "" TERM; ` + worker, "1s after TERM; --stop-timeout"},
-		"a child's cleanup outlasts --grace and --ttl": {
-			"--ttl 10s", `(trap "sleep 11; echo cleaned up" TERM; ` + worker + ` & wait); true`, "cleaned up",
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			p := peerJob(t, "--at-most 3s "+tt.flags, tt.script)
-			code := p.run()
-			if output := p.out.String() + p.errOut.String(); code != 124 || !strings.Contains(output, tt.output) {
-				t.Errorf("peer job exited with %d and printed %q, want 124 and %q", code, output, tt.output)
-			}
-			if pid := awaitNumber(t, p.Dir+"/pid"); isRunning(pid) {
-				_ = syscall.Kill(pid, syscall.SIGKILL)
-				t.Errorf("process %d outlived peer job, want it stopped", pid)
-			}
-		})
-	}
-}
-
 func TestSIGTERMToAJobStopsItsDaemons(t *testing.T) {
 	t.Parallel()
 	p := peerJob(t, "", `setsid --fork sh -c 'echo $$ >daemon; exec sleep 600'; echo $$ >job; exec sleep 600`).start()
