@@ -56,7 +56,7 @@ func (lk *locking) readRedisView(scanWait time.Duration, scanners int) (v redisV
 	}
 	st := lk.stats()
 	switch {
-	case isPause(st.LastError): // Redis does not list the candidates that it refuses, so keep the last read
+	case lockinfo.IsPause(st.LastError): // Redis does not list the candidates that it refuses, so keep the last read
 		v = redisView{lk.expected.WithoutRedis(), election.ScanResult{Err: errRedisPaused}}
 		v.expected.Majority = lk.majorityState(st)
 		return v

@@ -11,6 +11,7 @@ func ReceiveFromSelf(a *Agent, body []byte) {
 var (
 	Verdict     = verdict
 	CheckJoined = checkJoined
+	RedisCheck  = redisCheckOf
 	NameCase    = nameCaseWarnings
 	Unseen      = unseenMembers
 )

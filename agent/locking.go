@@ -166,16 +166,10 @@ func (lk *locking) stats() lockclient.Stats {
 	return st
 }
 
-// isPause reports whether err, the last error of the lock client, is only the wait for a new primary.
-func isPause(err error) bool {
-	u, ok := errors.AsType[*lockclient.UnavailableError](err)
-	return ok && u.Cause == lockclient.CauseNewPrimary
-}
-
 // majorityState describes Redis under redis.majority_of. It is zero during an outage, when the term in
 // st may be out of date.
 func (lk *locking) majorityState(st lockclient.Stats) majority.State {
-	if !st.Up && !isPause(st.LastError) {
+	if !st.Up && !lockinfo.IsPause(st.LastError) {
 		return majority.State{}
 	}
 	return majority.StateOf(lk.cfg.Redis.MajorityOf, st.Term)
@@ -184,7 +178,7 @@ func (lk *locking) majorityState(st lockclient.Stats) majority.State {
 // pauseLeft returns how much longer locks with the default time to live are paused, or 0 if st shows
 // no pause.
 func (lk *locking) pauseLeft(st lockclient.Stats) time.Duration {
-	if !isPause(st.LastError) {
+	if !lockinfo.IsPause(st.LastError) {
 		return 0
 	}
 	return max(lk.majorityState(st).PauseLeft(lockclient.DefaultTTL), time.Millisecond)
@@ -193,19 +187,24 @@ func (lk *locking) pauseLeft(st lockclient.Stats) time.Duration {
 // checkRedis returns the readiness check for Redis. Unless required is true, a failure is
 // only a warning.
 func (lk *locking) checkRedis(required bool) api.Check {
-	if lk.client == nil {
+	return redisCheckOf(lk.status().Backend, required)
+}
+
+// redisCheckOf returns the readiness check for the Redis that b describes.
+func redisCheckOf(b api.LockBackend, required bool) api.Check {
+	c := api.Check{Name: "redis", Status: api.CheckWarn}
+	switch lockinfo.RedisStateOf(b) {
+	case lockinfo.RedisNone:
 		return api.Check{Name: "redis", Status: api.CheckPass, Text: "no Redis is configured, so there are no locks"}
-	}
-	st := lk.stats()
-	if st.Up {
-		return api.Check{Name: "redis", Status: api.CheckPass, Text: "Redis is reachable at " + st.Addr}
-	}
-	c := api.Check{Name: "redis", Status: api.CheckWarn, Text: "locks do not work: Redis " + st.Addr + " has not responded yet"}
-	switch left := lk.pauseLeft(st); {
-	case left > 0:
+	case lockinfo.RedisUp:
+		return api.Check{Name: "redis", Status: api.CheckPass, Text: "Redis is reachable at " + b.Addr}
+	case lockinfo.RedisConnecting:
+		c.Text = "locks do not work: Redis " + b.Addr + " has not responded yet"
+	case lockinfo.RedisPaused:
+		left := time.Duration(b.PausedMS) * time.Millisecond
 		c.Text = "locks are paused for another " + describe.Remaining(left) + ", because Redis has a new primary"
-	case st.LastError != nil:
-		c.Text = "locks do not work: " + text.OneLine(st.LastError)
+	case lockinfo.RedisDown:
+		c.Text = "locks do not work: " + b.LastError
 	}
 	if required {
 		c.Status = api.CheckFail

@@ -173,7 +173,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	st := c.locks.stats()
 	gauge(descRedis, oneIf(st.Up))
 	if c.cfg.Redis.MajorityOf > 0 {
-		gauge(descPaused, oneIf(isPause(st.LastError)))
+		gauge(descPaused, oneIf(lockinfo.IsPause(st.LastError)))
 	}
 	gauge(descLatency, st.Latency.Seconds())
 	gauge(descHeld, float64(st.Held))

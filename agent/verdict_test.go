@@ -1,6 +1,7 @@
 package agent_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -353,6 +354,35 @@ func TestPageLinksEachReasonToItsRow(t *testing.T) {
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("links for %q = %q, want %q", s.Verdict.Reasons, got, want)
+		}
+	}
+}
+
+func TestReadinessAndVerdictInEachStateOfRedis(t *testing.T) {
+	for _, c := range []struct {
+		state          string
+		backend        api.LockBackend
+		result         api.CheckResult
+		check, verdict string
+	}{
+		{"none", api.LockBackend{Kind: api.BackendNone}, api.CheckPass, "no Redis is configured, so there are no locks", "no locks"},
+		{"connecting", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379"}, api.CheckWarn, "locks do not work: Redis db:6379 has not responded yet", ""},
+		{"up", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", Up: true}, api.CheckPass, "Redis is reachable at db:6379", "locks ok"},
+		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000}, api.CheckWarn, "locks are paused for another 9s, because Redis has a new primary", ""},
+		{"down", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "refused"}, api.CheckWarn, "locks do not work: refused", ""},
+	} {
+		check := agent.RedisCheck(c.backend, false)
+		if check.Status != c.result || check.Text != c.check {
+			t.Errorf("%s: the check = %+v, want %s with %q", c.state, check, c.result, c.check)
+		}
+		ok := c.result == api.CheckPass
+		if got := agent.RedisCheck(c.backend, true); (got.Status == api.CheckFail) == ok {
+			t.Errorf("%s: the check of a required Redis = %+v, want it to fail: %v", c.state, got, !ok)
+		}
+		s := api.Status{Locks: api.StatusLocks{Backend: c.backend}, Checks: []api.Check{check}}
+		want := "0 of 0 peers alive; " + cmp.Or(c.verdict, c.check)
+		if got := agent.Verdict(s, &cluster.View{}, noon); got.OK != ok || got.Text != want {
+			t.Errorf("%s: the verdict = %+v, want %q, ok: %v", c.state, got, want, ok)
 		}
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/lockinfo"
 )
 
 // Unknown describes what cannot be read from Redis now.
@@ -13,7 +14,7 @@ func Unknown(u *api.Unknown) string { return "unknown: not read from Redis for "
 // HostLocks describes how many locks this host holds and waits for.
 func HostLocks(l api.StatusLocks) string {
 	switch {
-	case l.Backend.Kind == api.BackendNone:
+	case lockinfo.RedisStateOf(l.Backend) == lockinfo.RedisNone:
 		return "no locks"
 	case l.Host == nil:
 		return "locks on this host unknown"

@@ -1,6 +1,6 @@
 // Package lockinfo converts the lock state of package lockclient to the types of the HTTP API. It
 // is shared by the agent and by the CLI commands that read Redis directly, and so is the way in which
-// both wait for a lock.
+// both wait for a lock. It also works out the state of Redis for every view that shows it.
 package lockinfo
 
 import (

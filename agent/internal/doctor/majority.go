@@ -6,6 +6,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/warning"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -60,14 +61,15 @@ func (dr *Doctor) compareMajority(subject string, r cluster.Reach) (api.Warning,
 
 // isPaused reports whether s is not ok because of the wait for a new Redis primary.
 func isPaused(s api.Status) bool {
-	return s.Locks.Backend.PausedMS > 0 || slices.ContainsFunc(s.Elections.Stalled, func(e api.StalledElection) bool { return e.Paused })
+	return lockinfo.RedisStateOf(s.Locks.Backend) == lockinfo.RedisPaused ||
+		slices.ContainsFunc(s.Elections.Stalled, func(e api.StalledElection) bool { return e.Paused })
 }
 
 // isPausedService reports whether service belongs to an election that waits for a new Redis primary.
 func isPausedService(service string, s api.Status, v *cluster.View) bool {
 	for _, m := range v.Members {
 		for _, c := range m.Candidates {
-			paused := s.Locks.Backend.PausedMS > 0 ||
+			paused := lockinfo.RedisStateOf(s.Locks.Backend) == lockinfo.RedisPaused ||
 				slices.ContainsFunc(s.Elections.Stalled, func(e api.StalledElection) bool { return e.Paused && e.Name == c.Election })
 			if c.Service == service && paused {
 				return true

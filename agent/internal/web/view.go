@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/warning"
 )
 
@@ -197,7 +198,7 @@ func summaryFacts(st api.Status) []Fact {
 
 func lockFact(l api.StatusLocks) Fact {
 	switch {
-	case l.Backend.Kind == api.BackendNone:
+	case lockinfo.RedisStateOf(l.Backend) == lockinfo.RedisNone:
 		return Fact{Key: "locks here", Value: "none"}
 	case l.Host == nil:
 		return Fact{Key: "locks here", Value: "unknown"}
@@ -207,22 +208,22 @@ func lockFact(l api.StatusLocks) Fact {
 
 // redisDown reports whether the verdict has an error of Redis. No other part of the page repeats it.
 func redisDown(st api.Status) bool {
-	return st.Expected.Unknown != nil && st.Locks.Backend.LastError != "" && st.Locks.Backend.PausedMS == 0
+	return st.Expected.Unknown != nil && lockinfo.RedisStateOf(st.Locks.Backend) == lockinfo.RedisDown
 }
 
 func redisFact(b api.LockBackend) Fact {
 	f := Fact{Key: "redis", Note: sanitize(b.Addr)}
-	switch {
-	case b.Kind == api.BackendNone:
+	switch lockinfo.RedisStateOf(b) {
+	case lockinfo.RedisNone:
 		f.Value = "not set up"
 		f.Note = "set redis.url to use locks"
-	case b.PausedMS > 0:
+	case lockinfo.RedisPaused:
 		f.Value = "paused for " + describe.Remaining(time.Duration(b.PausedMS)*time.Millisecond)
 		f.Tone = "bad"
-	case !b.Up:
+	case lockinfo.RedisConnecting, lockinfo.RedisDown:
 		f.Value = "down"
 		f.Tone = "bad"
-	default:
+	case lockinfo.RedisUp:
 		f.Value = "up"
 		if b.LatencyMS != nil {
 			f.Value = "up, " + formatMillis(*b.LatencyMS)

@@ -14,3 +14,31 @@ func TestGossipSummaryOnPageAgreesWithGossipHealthCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestPageShowsEachStateOfRedis(t *testing.T) {
+	for _, c := range []struct {
+		state              string
+		backend            api.LockBackend
+		redis, tone, locks string
+		notesOutage        bool
+	}{
+		{"none", api.LockBackend{Kind: api.BackendNone}, "not set up", "", "none", false},
+		{"connecting", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379"}, "down", "bad", "unknown", false},
+		{"up", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", Up: true}, "up", "", "unknown", false},
+		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000}, "paused for 9s", "bad", "unknown", false},
+		{"down", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "refused"}, "down", "bad", "unknown", true},
+	} {
+		var st api.Status
+		st.Locks.Backend = c.backend
+		st.Expected.Unknown = &api.Unknown{}
+		if got := redisFact(c.backend); got.Value != c.redis || got.Tone != c.tone {
+			t.Errorf("%s: Redis is shown as %q in the tone %q, want %q in %q", c.state, got.Value, got.Tone, c.redis, c.tone)
+		}
+		if got := lockFact(st.Locks).Value; got != c.locks {
+			t.Errorf("%s: locks here = %q, want %q", c.state, got, c.locks)
+		}
+		if got := historyNote(Snapshot{Status: st}); (got != "") != c.notesOutage {
+			t.Errorf("%s: the note on the history = %q, want a note: %v", c.state, got, c.notesOutage)
+		}
+	}
+}

@@ -70,7 +70,8 @@ func troubleOf(ctx context.Context, c *api.Client, set api.ShardSet, host api.Sh
 
 // isRedisOutage reports whether others than the candidate on host lack Redis too, and none has it.
 func isRedisOutage(agent api.LockBackend, set api.ShardSet, host api.ShardHost) bool {
-	confirmed := agent.Kind != api.BackendNone
+	state := lockinfo.RedisStateOf(agent)
+	confirmed := state != lockinfo.RedisNone
 	for _, other := range set.Hosts {
 		switch {
 		case other.Node == host.Node:
@@ -80,7 +81,7 @@ func isRedisOutage(agent api.LockBackend, set api.ShardSet, host api.ShardHost) 
 			return false
 		}
 	}
-	return confirmed && !agent.Up
+	return confirmed && state != lockinfo.RedisUp
 }
 
 // troubleOfWorkers reports workers of which none has passed its check, once the status does. Until

@@ -1,15 +1,13 @@
 package cli
 
 import (
-	"time"
-
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
+	"github.com/peerhq/peer/internal/lockinfo"
 )
 
-// jobDefaults let a job start, and keep running, across a Redis outage of two minutes.
-var jobDefaults = lockDefaults{connectWait: 2 * time.Minute, ttl: 5 * time.Minute, stopTimeout: runner.DefaultStopTimeout}
+var jobDefaults = lockDefaults{connectWait: lockinfo.JobConnectWait, ttl: lockinfo.JobTTL, stopTimeout: runner.DefaultStopTimeout}
 
 func jobCommand() *cmdline.Command {
 	return &cmdline.Command{

@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/lockinfo"
 )
 
 func statusCommand() *cmdline.Command {
@@ -176,7 +177,7 @@ func drawElectionCounts(t *output.Table, s api.Status) {
 	known := s.Elections.Known
 	stalled := len(s.Elections.Stalled)
 	until := "Redis responds"
-	if s.Locks.Backend.PausedMS > 0 {
+	if lockinfo.RedisStateOf(s.Locks.Backend) == lockinfo.RedisPaused {
 		until = "the pause ends"
 	}
 	switch {
@@ -229,7 +230,8 @@ func drawSeeds(t *output.Table, s api.Status, wide bool) {
 // drawRedisStatus adds the row about Redis. It omits an error that the verdict already shows.
 func drawRedisStatus(t *output.Table, l api.StatusLocks, v api.Verdict) {
 	b := l.Backend
-	if b.Kind == api.BackendNone || b.Kind == "" {
+	state := lockinfo.RedisStateOf(b)
+	if state == lockinfo.RedisNone || b.Kind == "" {
 		t.Add(output.Plain, "locks", "no Redis configured")
 		return
 	}
@@ -237,17 +239,16 @@ func drawRedisStatus(t *output.Table, l api.StatusLocks, v api.Verdict) {
 	if b.MajorityOf > 0 {
 		held = fmt.Sprintf("; needs a majority of %d servers%s", b.MajorityOf, held)
 	}
-	if b.PausedMS > 0 { // the verdict says for how long
+	switch state {
+	case lockinfo.RedisPaused: // the verdict says for how long
 		t.Add(output.Warn, "locks", fmt.Sprintf("%s %s has a new primary%s", b.Kind, b.Addr, held))
-		return
-	}
-	if !b.Up {
+	case lockinfo.RedisConnecting, lockinfo.RedisDown:
 		why := ": " + cmp.Or(b.LastError, "not reached yet")
 		if slices.ContainsFunc(v.Reasons, func(r string) bool { return strings.HasSuffix(r, why) }) {
 			why = ""
 		}
 		t.Add(output.Warn, "locks", fmt.Sprintf("%s %s is down%s%s", b.Kind, b.Addr, why, held))
-		return
+	default:
+		t.Add(output.Plain, "locks", fmt.Sprintf("%s %s, %s%s", b.Kind, b.Addr, output.FormatRTT(b.LatencyMS), held))
 	}
-	t.Add(output.Plain, "locks", fmt.Sprintf("%s %s, %s%s", b.Kind, b.Addr, output.FormatRTT(b.LatencyMS), held))
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/recorder"
 	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/lockclient"
@@ -54,7 +55,7 @@ func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error)
 			giveUpAt = time.Now().Add(a.spec.ConnectWait)
 			lastFailure = time.Now()
 		}
-		if isNewPrimary(err) {
+		if lockinfo.IsPause(err) {
 			extension := min(time.Since(lastFailure), extensionLeft)
 			extensionLeft -= extension
 			giveUpAt = giveUpAt.Add(extension)
@@ -72,7 +73,7 @@ func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error)
 			pause = abandonedGrantWait
 		case a.isUnavailable(err) && pause > 0:
 			doubt.recordFailure(err)
-			if isNewPrimary(err) && a.spec.Wait == 0 && quiet.delay == 0 {
+			if lockinfo.IsPause(err) && a.spec.Wait == 0 && quiet.delay == 0 {
 				quiet.showPause(err)
 			}
 		default:
@@ -154,12 +155,6 @@ func (a *Attempt) isUnavailable(err error) bool {
 	return code == exit.Unavailable
 }
 
-// isNewPrimary reports whether err says that the lock is paused by redis.majority_of.
-func isNewPrimary(err error) bool {
-	u, ok := errors.AsType[*lockclient.UnavailableError](err)
-	return ok && u.Cause == lockclient.CauseNewPrimary
-}
-
 // A quietObserver tells the user of an outage only when it has lasted for delay. Under cron, any
 // output causes a mail.
 type quietObserver struct {
@@ -179,7 +174,7 @@ func (o *quietObserver) showPause(why error) {
 }
 
 func (o *quietObserver) Retrying(why error) {
-	if isNewPrimary(why) && o.delay > 0 {
+	if lockinfo.IsPause(why) && o.delay > 0 {
 		o.stop()
 	} else if why != nil {
 		o.showLater(func() { o.waitObserver.Retrying(why) })
