@@ -148,9 +148,24 @@ func killDescendantsOf(child int) (killed []process) {
 	return killed
 }
 
+// maxPIDAge is less than a process needs to fork and begin a session, and ten times what readLastPID
+// takes.
+const maxPIDAge = 100 * time.Microsecond
+
 // lastPID returns the process ID that the kernel has assigned most recently, or 0 if the kernel lacks
-// CONFIG_CHECKPOINT_RESTORE. It makes few system calls, so that the result is still true on return.
-func lastPID() int {
+// CONFIG_CHECKPOINT_RESTORE. It reads again if it was preempted, so that the result is still true on return.
+func lastPID() (pid int) {
+	for range 10 {
+		began := time.Now()
+		pid = readLastPID()
+		if time.Since(began) < maxPIDAge {
+			break
+		}
+	}
+	return pid
+}
+
+func readLastPID() int {
 	fd, err := unix.Open("/proc/sys/kernel/ns_last_pid", unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return 0
