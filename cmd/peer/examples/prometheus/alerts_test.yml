@@ -340,3 +340,57 @@ tests:
     alert_rule_test:
       - {eval_time: 12m, alertname: PeerServiceDegraded}
       - {eval_time: 25m, alertname: PeerServiceDegraded}
+
+  - name: Redis lacks redundancy in one of two clusters, and is then repaired
+    interval: 1m
+    input_series:
+      - {series: 'peer_redis_redundant{cluster="east", instance="a"}', values: 1x4 0x19 1x5}
+      - {series: 'peer_redis_redundant{cluster="east", instance="b"}', values: 1x4 0x19 1x5}
+      - {series: 'peer_redis_redundant{cluster="west", instance="c"}', values: 1x30}
+    alert_rule_test:
+      - {eval_time: 19m, alertname: PeerRedisNotRedundant}
+      - eval_time: 20m
+        alertname: PeerRedisNotRedundant
+        exp_alerts: &notRedundant
+          - exp_labels: {severity: warning, cluster: east}
+            exp_annotations:
+              summary: "Cluster east: locks would not survive the loss of one Redis host. Run peer doctor."
+              runbook: peer help alerts
+              runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerredisnotredundant
+      - {eval_time: 25m, alertname: PeerRedisNotRedundant}
+
+  - name: the only agent that finds Redis not redundant restarts twice
+    interval: 1m
+    input_series:
+      - {series: 'peer_redis_redundant{cluster="east", instance="a"}', values: 0x6 stale _ 0x8 stale _ 0x5}
+      - {series: 'peer_redis_redundant{cluster="east", instance="b"}', values: 1x25}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: PeerRedisNotRedundant}
+      - {eval_time: 15m, alertname: PeerRedisNotRedundant, exp_alerts: *notRedundant}
+      - {eval_time: 19m, alertname: PeerRedisNotRedundant, exp_alerts: *notRedundant}
+
+  - name: three Redis hosts reboot in turn for six minutes each, with healthy gaps of one minute
+    interval: 1m
+    input_series:
+      - {series: 'peer_redis_redundant{cluster="east", instance="a"}', values: 1 stale _x5 1 0x5 1 0x5 1x9}
+      - {series: 'peer_redis_redundant{cluster="east", instance="b"}', values: 1 0x5 1 stale _x5 1 0x5 1x9}
+      - {series: 'peer_redis_redundant{cluster="east", instance="c"}', values: 1 0x5 1 0x5 1 stale _x5 1x9}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertname="PeerRedisNotRedundant", alertstate="firing"}[30m])', eval_time: 30m}
+
+  - name: an agent vanishes without a staleness marker just before redundancy returns
+    interval: 1m
+    input_series:
+      - {series: 'peer_redis_redundant{cluster="east", instance="a"}', values: 0x11}
+      - {series: 'peer_redis_redundant{cluster="east", instance="b"}', values: 0x11 1x9}
+    alert_rule_test:
+      - {eval_time: 15m, alertname: PeerRedisNotRedundant}
+
+  - name: PeerRedisDown silences PeerRedisNotRedundant only in its own cluster
+    interval: 1m
+    input_series:
+      - {series: 'peer_redis_redundant{cluster="east", instance="a"}', values: 0x20}
+      - {series: 'peer_redis_redundant{cluster="west", instance="b"}', values: 0x20}
+      - {series: 'peer_redis_up{cluster="west", instance="c"}', values: 1x9 0x10}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: PeerRedisNotRedundant, exp_alerts: *notRedundant}
