@@ -1,9 +1,11 @@
 package agent
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -33,6 +35,8 @@ type locking struct {
 	metrics  *lockMetrics
 	finder   *election.Finder // scans Redis for elections that gossip does not announce
 	expected *expected.Reader // reads the elections and jobs that have a history
+
+	lastForecast atomic.Pointer[lockclient.Forecast] // nil without Sentinels, and at first
 }
 
 func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
@@ -49,6 +53,7 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 			events.Add(feed.FromLockEvent(e, lk.cfg.Name))
 		}
 	}
+	lc.OnForecast = func(f lockclient.Forecast) { lk.lastForecast.Store(&f) }
 	lk.client, err = lockclient.Start(lc)
 	if err != nil {
 		return err
@@ -166,10 +171,13 @@ func (lk *locking) stats() lockclient.Stats {
 	return st
 }
 
+// isOutage reports whether locks do not work, for a reason other than the pause of a new primary.
+func isOutage(st lockclient.Stats) bool { return !st.Up && !lockinfo.IsPause(st.LastError) }
+
 // majorityState describes Redis under redis.majority_of. It is zero during an outage, when the term in
 // st may be out of date.
 func (lk *locking) majorityState(st lockclient.Stats) majority.State {
-	if !st.Up && !lockinfo.IsPause(st.LastError) {
+	if isOutage(st) {
 		return majority.State{}
 	}
 	return majority.StateOf(lk.cfg.Redis.MajorityOf, st.Term)
@@ -212,12 +220,33 @@ func redisCheckOf(b api.LockBackend, required bool) api.Check {
 	return c
 }
 
-// warnings returns the warnings about redis.majority_of.
+// forecast returns the last forecast, or the zero value if there is none.
+func (lk *locking) forecast() lockclient.Forecast {
+	return *cmp.Or(lk.lastForecast.Load(), new(lockclient.Forecast))
+}
+
+// warnings returns the warnings about redis.majority_of and failovers. There are none during an outage.
 func (lk *locking) warnings() []api.Warning {
 	if lk.client == nil {
 		return nil
 	}
-	return lk.majorityState(lk.stats()).Warnings()
+	return lk.warningsFor(lk.stats())
+}
+
+func (lk *locking) warningsFor(st lockclient.Stats) []api.Warning {
+	warnings := lk.majorityState(st).Warnings()
+	if w, ok := majority.FailoverWarning(lk.forecast()); ok && !isOutage(st) {
+		warnings = append(warnings, w)
+	}
+	return warnings
+}
+
+// redundancy reports whether locks would survive the loss of one host, if that is known.
+func (lk *locking) redundancy(st lockclient.Stats) (redundant, known bool) {
+	if isOutage(st) {
+		return false, false
+	}
+	return majority.Redundancy(lk.warningsFor(st), lk.forecast())
 }
 
 // status returns the state of the locks and of Redis.

@@ -75,6 +75,7 @@ var (
 	descReady      = desc("ready", "1 if this agent is ready.")
 	descRedis      = desc("redis_up", "1 if Redis is reachable and can grant locks.")
 	descPaused     = desc("redis_paused", "1 if a new Redis primary is pausing locks with the default time to live.")
+	descRedundant  = desc("redis_redundant", "1 if locks would survive the loss of one host. Absent if that is unknown.")
 	descLatency    = desc("redis_latency_seconds", "Round-trip time of the last ping to Redis.")
 	descHeld       = desc("locks_held", "Locks that this agent holds.")
 	descWaiting    = desc("locks_waiting", "Requests through this agent that are waiting for a lock.")
@@ -174,6 +175,9 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descRedis, oneIf(st.Up))
 	if c.cfg.Redis.MajorityOf > 0 {
 		gauge(descPaused, oneIf(lockinfo.IsPause(st.LastError)))
+	}
+	if redundant, known := c.locks.redundancy(st); known {
+		gauge(descRedundant, oneIf(redundant))
 	}
 	gauge(descLatency, st.Latency.Seconds())
 	gauge(descHeld, float64(st.Held))

@@ -53,6 +53,7 @@ func (mon *monitor) start() {
 	mon.dataDir.WriteIsStuck = func() bool {
 		return mon.membership.registry.WriteIsStuck() || mon.membership.recent.WriteIsStuck()
 	}
+	c.Forecast = mon.locks.forecast
 	mon.doctor = doctor.Start(c)
 }
 

@@ -32,6 +32,7 @@ const (
 	PacketsLost        = "packets_lost"        // Most heartbeats between this member and its neighbours are lost or late.
 	RedisDiffers       = "redis_differs"       // Members keep their locks in different places, so two can hold the same lock.
 	RedisNewPrimary    = "redis_new_primary"   // Redis has a new primary, so each lock is paused for its time to live.
+	RedisNoFailover    = "redis_no_failover"   // Locks work now, but would not return if the Redis primary's host died.
 	ReloadRefused      = "reload_refused"      // The last reload failed, so the agent still uses its old settings.
 	SeedsRefuseKey     = "seeds_refuse_key"    // Half or more of the seeds refuse the gossip key; there may be two clusters.
 	ServiceCase        = "service_case"        // Two services' names differ only in case, so DNS finds only one.

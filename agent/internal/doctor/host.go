@@ -165,8 +165,13 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, redisTimeout)
 	defer cancel()
+	var forecast lockclient.Forecast
+	c.OnForecast = func(f lockclient.Forecast) { forecast = f }
 	s, err := lockclient.Examine(ctx, c)
 	d.mu.Lock()
+	if forecast.Conflict != "" { // it may be the cause of an error below
+		d.Notes = append(d.Notes, api.Note{About: "redis", Text: forecast.Conflict, Warning: true})
+	}
 	d.Redis = &api.RedisOutcome{Addr: s.Addr, RoundTripMS: text.Millis(s.RoundTrip), Facts: s.Facts}
 	d.mu.Unlock()
 	var u *lockclient.UnavailableError
@@ -224,6 +229,7 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	} else {
 		d.noteDataLoss(c, s)
 	}
+	d.checkFailover(c.MajorityOf, forecast)
 }
 
 // skipsVerification reports whether a URL of Redis turns off the check of the server's certificate.

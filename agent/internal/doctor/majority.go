@@ -11,9 +11,11 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// majorityWarningCodes are the status warnings about redis.majority_of. Every member has the same
+// majorityWarningCodes are the status warnings about Redis's servers. Every member has the same
 // ones, so a diagnosis skips them, and tests Redis and compares the members itself.
-var majorityWarningCodes = []string{warning.RedisNewPrimary, warning.RedisReplication, warning.MajorityTooLow, warning.MajorityDiffers}
+var majorityWarningCodes = []string{
+	warning.RedisNewPrimary, warning.RedisReplication, warning.RedisNoFailover, warning.MajorityTooLow, warning.MajorityDiffers,
+}
 
 // checkMajority reports on a working Redis that is used with redis.majority_of.
 func (d *diagnosis) checkMajority(servers int, s lockclient.Server) {
@@ -32,11 +34,32 @@ func (d *diagnosis) checkMajority(servers int, s lockclient.Server) {
 	}
 }
 
+// checkFailover reports the forecast for a working Redis. A user who has set redis.majority_of for three
+// servers has asked for a failover, so its lack is a problem. For others it only needs attention.
+func (d *diagnosis) checkFailover(servers int, f lockclient.Forecast) {
+	for _, note := range f.Notes {
+		d.addNote("redis", "%s", note)
+	}
+	w, warned := majority.FailoverWarning(f)
+	switch {
+	case f.Survives:
+		d.addNote("redis", "locks would return if the host of the primary %s died", f.Primary)
+	case warned && servers >= 3:
+		d.addFinding("redis", w.Code, w.Text, w.Fix)
+	case warned:
+		d.addWarning("redis", w)
+	}
+}
+
 // noteDataLoss says how a working Redis that is used without redis.majority_of can lose locks.
 func (d *diagnosis) noteDataLoss(c lockclient.Config, s lockclient.Server) {
 	if s.Facts["aof_enabled"] == "0" && c.QuietAfterStart == 0 {
+		setting := "redis.majority_of to the number of servers (1 without replicas)"
+		if s.Facts["redis_mode"] == "cluster" {
+			setting = "redis.quiet_after_start"
+		}
 		d.addNote("redis",
-			"the append-only file is off, so two processes may hold the same lock after Redis crashes: turn it on as `peer help redis` describes, or set redis.quiet_after_start")
+			"the append-only file is off, so two processes may hold the same lock after Redis crashes: turn it on as `peer help redis` describes, or set %s", setting)
 	}
 	switch n := s.Facts["connected_slaves"]; {
 	case n == "" || n == "0":

@@ -48,17 +48,42 @@ func (m markRange) excludes(remote memberReport) bool {
 	return known && outside
 }
 
-// splitWarning returns the warning that two members do not share their locks. subject names the
-// other member, and remote is its report. self is this member's name, and keyspace says where this
-// member stores its locks.
-func splitWarning(subject string, remote memberReport, self, keyspace string) api.Warning {
-	b := remote.Locks.Backend
-	return api.Warning{
-		Code: warning.RedisDiffers,
-		Text: fmt.Sprintf("%s does not see the locks of %s, so both can hold the same lock: its locks are at %s, and those of %[2]s at %[4]s",
-			subject, self, cmp.Or(b.Keyspace, b.Addr), keyspace),
-		Fix: "set redis.url on all hosts to the same Redis server and database (not 127.0.0.1), and use the same redis.prefix",
+// A lockPlace is where a member stores its locks.
+type lockPlace struct {
+	keyspace string // from its settings
+	primary  string // the server that the Sentinels name, if any
+}
+
+func (dr *Doctor) lockPlace() lockPlace {
+	place := lockPlace{keyspace: dr.keyspace}
+	if dr.cfg.Forecast != nil {
+		place.primary = dr.cfg.Forecast().Primary
 	}
+	return place
+}
+
+// splitWarning returns the warning that two members do not share their locks. subject names the
+// other member, and remote is its report. self is this member's name, and ours is where it stores its locks.
+func splitWarning(subject string, remote memberReport, self string, ours lockPlace) api.Warning {
+	const sentinelFix = "make every Sentinel monitor the same primary, by its address on the network (not 127.0.0.1)"
+	b := remote.Locks.Backend
+	theirs := lockPlace{cmp.Or(b.Keyspace, b.Addr), remote.RedisPrimary}
+	w := api.Warning{Code: warning.RedisDiffers, Text: fmt.Sprintf("%s does not see the locks of %s, so both can hold the same lock: ", subject, self)}
+	switch {
+	case theirs.keyspace != ours.keyspace:
+		w.Text += fmt.Sprintf("its locks are at %s, and those of %s at %s", theirs.keyspace, self, ours.keyspace)
+		w.Fix = "set redis.url on all hosts to the same Redis server and database (not 127.0.0.1), and use the same redis.prefix"
+	case ours.primary == "":
+		w.Text += fmt.Sprintf("both use %s, but that leads to a different server on each host", ours.keyspace)
+		w.Fix = "give redis.url an address that leads to the same Redis server from all hosts (not 127.0.0.1)"
+	case theirs.primary != "" && theirs.primary != ours.primary:
+		w.Text += fmt.Sprintf("its Sentinels name the primary %s, and those of %s name %s", theirs.primary, self, ours.primary)
+		w.Fix = sentinelFix
+	default:
+		w.Text += fmt.Sprintf("the Sentinels name the primary %s, but that leads to a different server on each host", ours.primary)
+		w.Fix = sentinelFix
+	}
+	return w
 }
 
 // A lockComparison tracks whether one other member shares this agent's locks.
@@ -100,7 +125,7 @@ func (dr *Doctor) watchSplits(ctx context.Context) {
 			results, marks := dr.probeMembers(ctx, due)
 			for _, r := range results {
 				c := comparisons[r.Member.Instance]
-				c.update(r, marks, dr.cfg.Name, dr.keyspace)
+				c.update(r, marks, dr.cfg.Name, dr.lockPlace())
 				if w, differs := dr.compareMajority(r.Member.Name, r); differs {
 					c.majority = []api.Warning{w}
 				}
@@ -119,7 +144,7 @@ func (dr *Doctor) watchSplits(ctx context.Context) {
 }
 
 // update records the result of one probe and schedules the next.
-func (c *lockComparison) update(r cluster.Reach, marks markRange, self, keyspace string) {
+func (c *lockComparison) update(r cluster.Reach, marks markRange, self string, ours lockPlace) {
 	remote, _ := parseReport(r)
 	// Only an exact match proves that the locks are shared: a different Redis server may have
 	// produced a mark inside the range at the same time.
@@ -128,7 +153,7 @@ func (c *lockComparison) update(r cluster.Reach, marks markRange, self, keyspace
 	c.resolved = same || remote.Locks.Backend.Kind == api.BackendNone
 	if marks.excludes(remote) {
 		c.mismatches++
-		c.warning = splitWarning(r.Member.Name, remote, self, keyspace)
+		c.warning = splitWarning(r.Member.Name, remote, self, ours)
 	}
 	c.nextCheck = time.Now().Add(c.backoff)
 	c.backoff = min(2*c.backoff, maxSplitCheckInterval)

@@ -1,6 +1,6 @@
 // Package majority explains redis.majority_of to the operator: which locks a new primary has paused,
-// and whether Redis has the right number of servers. It serves reports only. Package lockclient
-// enforces the rules.
+// whether Redis has the right number of servers, and whether it could fail over. It serves reports only.
+// Package lockclient enforces the rules.
 package majority
 
 import (

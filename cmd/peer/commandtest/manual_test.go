@@ -12,6 +12,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/alicebob/miniredis/v2"
+	"github.com/alicebob/miniredis/v2/server"
+
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/internal/cli"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
@@ -19,6 +22,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/manual"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -195,6 +199,21 @@ func usageErrorOf(t *testing.T, words []string, complete bool) string {
 	return usageErr.Error()
 }
 
+// startPrimaryOfOneReplica returns the address of an embedded Redis that claims to have a replica.
+func startPrimaryOfOneReplica(t *testing.T) string {
+	r := miniredis.RunT(t)
+	r.Server().SetPreHook(func(c *server.Peer, command string, _ ...string) bool {
+		switch command {
+		case "INFO":
+			c.WriteBulk("master_replid:1\r\nslave0:ip=::1,port=1,state=online,offset=1,lag=0\r\n")
+		case "WAIT":
+			c.WriteInt(1)
+		}
+		return command == "INFO" || command == "WAIT"
+	})
+	return r.Addr()
+}
+
 // The manual lists exactly the metrics that an agent exports, and the alerts use only those
 // metrics.
 func TestManualListsTheExportedMetrics(t *testing.T) {
@@ -204,11 +223,14 @@ func TestManualListsTheExportedMetrics(t *testing.T) {
 		c.Consul.Addr = "127.0.0.1:0"
 		c.DNS.Addr = "127.0.0.1:0"
 	})
-	// One metric needs redis.majority_of. That takes a second agent, because it finds this new Redis
-	// paused, and does not read the history during the pause.
+	// Two metrics need redis.majority_of, and one of them a missing replica. That takes a second agent.
 	withMajority := startAgent(t, "b", func(c *agent.Config) {
-		c.Redis.URL = "redis://" + r.Addr()
-		c.Redis.MajorityOf = 1
+		c.Redis.URL = "redis://" + startPrimaryOfOneReplica(t)
+		c.Redis.MajorityOf = 3
+	})
+	testenv.Eventually(t, "the agent misses a replica", func() bool {
+		_, out, _ := runInProcess(t, nil, "status", "--addr", withMajority.HTTPAddr())
+		return strings.Contains(out, "only 2 of 3")
 	})
 	// The agent exports metrics about job runs only after a run has been recorded, so record one.
 	locks, err := lockclient.Start(lockclient.Config{URL: "redis://" + r.Addr()})

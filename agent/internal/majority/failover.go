@@ -1,0 +1,32 @@
+package majority
+
+import (
+	"slices"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// FailoverWarning says why locks would not survive the primary's host. It returns false if f knows of
+// no reason.
+func FailoverWarning(f lockclient.Forecast) (api.Warning, bool) {
+	if f.Problem == "" {
+		return api.Warning{}, false
+	}
+	return api.Warning{
+		Code: warning.RedisNoFailover,
+		Text: "locks would not return if the host of the Redis primary " + f.Primary + " died: " + f.Problem,
+		Fix:  f.Fix,
+	}, true
+}
+
+// Redundancy reports whether locks would survive the loss of one host, given the warnings about a Redis
+// that works, and its forecast. known is false if nothing shows the answer, as with one server.
+func Redundancy(warnings []api.Warning, f lockclient.Forecast) (redundant, known bool) {
+	lacksSpare := func(w api.Warning) bool { return w.Code == warning.RedisNoFailover || w.Code == warning.RedisReplication }
+	if slices.ContainsFunc(warnings, lacksSpare) {
+		return false, true
+	}
+	return f.Survives, f.Survives
+}
