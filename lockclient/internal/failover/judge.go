@@ -42,8 +42,8 @@ func Judge(s Survey) Verdict {
 		v.Notes = append(v.Notes, "the Sentinels are not checked: add +sentinel|master and +sentinel|sentinels to the ACL of their user")
 		return v
 	}
-	// One Sentinel that can lead the failover is enough, because the others give way to it after a try.
 	var problems []Problem
+	leaders := 0 // candidates that are known to be able to lead the failover
 	for _, candidate := range candidates {
 		problem := j.checkVotes(candidate)
 		known := true
@@ -52,10 +52,12 @@ func Judge(s Survey) Verdict {
 		}
 		if problem.Reason != "" {
 			problems = append(problems, problem)
+		} else if known {
+			leaders++
 		}
-		v.Survives = v.Survives || problem.Reason == "" && known
 	}
-	if len(problems) > 0 && len(problems) == len(candidates) {
+	needed := j.leadersNeeded(len(candidates))
+	if len(problems) > len(candidates)-needed {
 		v.Problem = problems[0]
 		return v
 	}
@@ -63,8 +65,17 @@ func Judge(s Survey) Verdict {
 		v.Notes = append(v.Notes, "the replicas are not checked for a failover: add +sentinel|replicas to the ACL of the Sentinels' user")
 	}
 	v.Problem = j.checkClient()
-	v.Survives = v.Survives && v.Reason == ""
+	v.Survives = leaders >= max(needed, 1) && v.Reason == ""
 	return v
+}
+
+// leadersNeeded returns how many of the candidates must be able to lead the failover. One is enough,
+// because the others give way after a try. But if any of them may die with the host, it takes two.
+func (j judge) leadersNeeded(candidates int) int {
+	if slices.ContainsFunc(j.announced, j.isLost) {
+		return min(candidates, 1)
+	}
+	return min(candidates, 2)
 }
 
 func newJudge(s Survey) judge {

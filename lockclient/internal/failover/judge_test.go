@@ -89,6 +89,15 @@ func (s *site) stop(addr string) *site {
 	return s.set("flags", "s_down", addr).answer(addr, Sentinel{})
 }
 
+// forget makes the Sentinel at addr forget the last one.
+func (s *site) forget(addr string) *site {
+	return s.each(func(answer *Sentinel) {
+		if answer.Addr == addr {
+			answer.Others = answer.Others[:len(answer.Others)-1]
+		}
+	})
+}
+
 func (s *site) withoutMajority() *site {
 	return s.with(func(s *Survey) {
 		s.Servers = 0
@@ -120,13 +129,16 @@ func TestJudgeFollowsSentinelsRules(t *testing.T) {
 			s.Master["quorum"] = map[bool]string{true: "3", false: "2"}[s.Addr == sentinelOn(2)]
 		}), survives},
 
-		"a Sentinel is down":         {trio().stop(sentinelOn(3)), "1 of the 2 votes … no answer from the one at 10.0.0.3:26379"},
-		"it is not marked down yet":  {trio().set("last-ok-ping-reply", "6000", sentinelOn(3)).answer(sentinelOn(3), Sentinel{}), "1 of the 2 votes"},
-		"one on the machine is down": {oneMachine().stop("10.0.0.1:3"), "1 of the 2 votes"},
-		"one on another is down":     {sentinelsOn(4, 5, 6).stop(sentinelOn(6)), "1 of the 2 votes"},
-		"a host was replaced":        {sentinelsOn(1, 2, 3, 4).stop(sentinelOn(4)), "2 of the 3 votes … 10.0.0.4:26379 … SENTINEL RESET main"},
-		"two Sentinels":              {sentinelsOn(1, 2), "knows of 2 Sentinels … myid"},
-		"the quorum is all of them":  {trio().each(func(s *Sentinel) { s.Master["quorum"] = "3" }), "the quorum 3 … SENTINEL SET main quorum 2"},
+		"a Sentinel is down":            {trio().stop(sentinelOn(3)), "1 of the 2 votes … no answer from the one at 10.0.0.3:26379"},
+		"it is not marked down yet":     {trio().set("last-ok-ping-reply", "6000", sentinelOn(3)).answer(sentinelOn(3), Sentinel{}), "1 of the 2 votes"},
+		"one on the machine is down":    {oneMachine().stop("10.0.0.1:3"), "1 of the 2 votes"},
+		"one on another is down":        {sentinelsOn(4, 5, 6).stop(sentinelOn(6)), "1 of the 2 votes"},
+		"a host was replaced":           {sentinelsOn(1, 2, 3, 4).stop(sentinelOn(4)), "2 of the 3 votes … 10.0.0.4:26379 … SENTINEL RESET main"},
+		"its successor can lead":        {sentinelsOn(1, 2, 3, 4).stop(sentinelOn(4)).forget(sentinelOn(3)), survives},
+		"its successor has the primary": {sentinelsOn(1, 2, 3, 4).stop(sentinelOn(4)).forget(sentinelOn(1)), "SENTINEL RESET"},
+		"its successor may have it":     {sentinelsOn(5, 6, 7, 8).stop(sentinelOn(8)).forget(sentinelOn(5)), "SENTINEL RESET"},
+		"two Sentinels":                 {sentinelsOn(1, 2), "knows of 2 Sentinels … myid"},
+		"the quorum is all of them":     {trio().each(func(s *Sentinel) { s.Master["quorum"] = "3" }), "the quorum 3 … SENTINEL SET main quorum 2"},
 		"two share the primary's host": {
 			newSite([]string{"10.0.0.1:26379", "10.0.0.1:26380", "10.0.0.2:26379"}, both), "that host runs the Sentinels at 10.0.0.1:26379 and 10.0.0.1:26380",
 		},
