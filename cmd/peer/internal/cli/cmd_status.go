@@ -57,10 +57,14 @@ func runStatus(inv *invocation) error {
 	if err != nil {
 		return err
 	}
+	listElections := func() (all api.Shards, err error) {
+		_, err = inv.request(http.MethodGet, "/v1/shards", nil, nil, &all)
+		return all, err
+	}
 	err = inv.Print(f, output.Document{
 		Body:      body,
 		Names:     []string{s.Node.Name},
-		FillTable: func(t *output.Table, wide bool) { drawStatus(t, s, wide) },
+		FillTable: func(t *output.Table, wide bool) { drawStatus(t, s, electionsInPause(s, listElections), wide) },
 	})
 	if err == nil && !statusOK(s) {
 		return exit.WithCode(exit.Negative, nil)
@@ -78,7 +82,8 @@ func statusOK(s api.Status) bool {
 	return s.Verdict.OK
 }
 
-func drawStatus(t *output.Table, s api.Status, wide bool) {
+// drawStatus fills t with s. elections is the result of electionsInPause.
+func drawStatus(t *output.Table, s api.Status, elections []api.ShardSet, wide bool) {
 	mark := "ok"
 	style := output.Good
 	headline := s.Verdict.Text
@@ -93,7 +98,7 @@ func drawStatus(t *output.Table, s api.Status, wide bool) {
 	}
 	t.Add(style, mark, headline)
 	t.AddTruncated(output.Bad, "because", furtherReasons(s.Verdict), wide)
-	if !s.Verdict.OK {
+	if !s.Verdict.OK && !onlyPaused(s, elections) {
 		t.Add(output.Plain, "fix", "`peer doctor` says how to fix it")
 	}
 	drawDegraded(t, s.Services.Degraded, wide)

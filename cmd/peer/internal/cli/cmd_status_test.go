@@ -3,9 +3,13 @@ package cli
 import (
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 func TestStatusDoesNotCallAPausedRedisDown(t *testing.T) {
@@ -14,7 +18,7 @@ func TestStatusDoesNotCallAPausedRedisDown(t *testing.T) {
 	s.Elections.Known = 1
 	s.Expected.Unknown = &api.Unknown{}
 	var table output.Table
-	drawStatus(&table, s, false)
+	drawStatus(&table, s, nil, false)
 	var out strings.Builder
 	if err := table.Write(&out, false); err != nil {
 		t.Fatal(err)
@@ -29,7 +33,7 @@ func TestStatusDoesNotCallAPausedRedisDown(t *testing.T) {
 // statusRows returns the text of the rows of `peer status`, by label.
 func statusRows(s api.Status) map[string]string {
 	var table output.Table
-	drawStatus(&table, s, false)
+	drawStatus(&table, s, nil, false)
 	rows := map[string]string{}
 	for _, line := range table.Lines() {
 		label, text, _ := strings.Cut(line.Text, " ")
@@ -69,5 +73,64 @@ func TestCommandsShowEachStateOfRedis(t *testing.T) {
 		if got := isRedisOutage(c.backend, api.ShardSet{}, api.ShardHost{}); got != c.outage {
 			t.Errorf("%s: isRedisOutage = %v, want %v", c.state, got, c.outage)
 		}
+	}
+}
+
+// The status points to the doctor exactly if the doctor finds something. The election's candidate never
+// takes its lock, like one with a long time to live.
+func TestStatusDoesNotPointToTheDoctorForAPauseAlone(t *testing.T) {
+	for _, c := range []struct {
+		name                    string
+		after                   time.Duration
+		election, brokenService bool
+		wantPointer             bool
+	}{
+		{"the pause", 5 * time.Second, false, false, false},
+		{"the pause and an elected service", 5 * time.Second, true, false, false},
+		{"a paused election", 90 * time.Second, true, false, false},
+		{"the pause and a broken service", 5 * time.Second, true, true, true},
+		{"a paused election and a broken service", 90 * time.Second, true, true, true},
+		{"an election that outlasts every pause", 7 * time.Minute, true, false, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			testcluster.Virtual(t, func(w *testcluster.World) {
+				replication := w.StartRedis().(*testredis.Simulated).Replicate(2)
+				node := w.Start(testcluster.Spec{Name: "a", Redis: true, Config: func(c *agent.Config) { c.Redis.MajorityOf = 3 }})
+				client := node.Client()
+				w.Sleep(20 * time.Second) // the first pause
+				replication.Promote()
+				if _, err := client.Acquire(w.Context(), "demo", api.LockOptions{}); err == nil { // begins the term
+					w.Fatal("the new primary granted a lock at once")
+				}
+				if c.election {
+					candidacy := api.Candidacy{ID: "one", State: &api.CandidateState{}, Service: &api.ElectedService{Name: "db", Port: 5432}}
+					campaign, err := client.Stand(w.Context(), "db", candidacy)
+					if err != nil {
+						w.Fatal(err)
+					}
+					defer campaign.Close()
+				}
+				if c.brokenService {
+					neverPassed := &api.ServiceCheck{TTLMS: 60_000}
+					if err := client.Register(w.Context(), "web", api.Registration{Port: 80, Check: neverPassed}); err != nil {
+						w.Fatal(err)
+					}
+				}
+				w.Sleep(c.after)
+				s := w.Status(node)
+				if s.Verdict.OK {
+					w.Fatalf("the verdict = %+v, want one that is not ok", s.Verdict)
+				}
+				elections := electionsInPause(s, func() (api.Shards, error) { return client.Shards(w.Context()) })
+				out := textOf(func(t *output.Table) { drawStatus(t, s, elections, false) })
+				if got := strings.Contains(out, "`peer doctor` says how"); got != c.wantPointer {
+					w.Errorf("the status points to the doctor: %v, want %v:\n%s", got, c.wantPointer, out)
+				}
+				diagnosis, err := client.Doctor(w.Context(), "")
+				if err != nil || (len(diagnosis.Findings) > 0) != c.wantPointer {
+					w.Errorf("the doctor finds %+v, %v; want a finding: %v", diagnosis.Findings, err, c.wantPointer)
+				}
+			})
+		})
 	}
 }
