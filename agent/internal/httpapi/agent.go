@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/web"
 )
 
 // NextQuery selects the peers that Picker.Next may return. Its Count field is at least 1.
@@ -141,6 +142,11 @@ type Locks interface {
 // lock.
 type History interface {
 	History(ctx context.Context, q api.HistoryQuery) (api.History, error)
+	// RecordedElections reads which names of the history are elections. A run does not say so itself.
+	RecordedElections(ctx context.Context) (web.ElectionIndex, error)
+	// ExpectedElections returns the elections that the status last found in the history. It does
+	// not call Redis.
+	ExpectedElections() web.ElectionIndex
 	// RecordRun stores a run of the named lock. The report must contain a lease of that lock.
 	RecordRun(ctx context.Context, name string, r api.RunReport) error
 	// ForgetHistory stops expecting the election or job name.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/web"
+	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/retain"
 )
 
@@ -33,11 +34,18 @@ type pageAPI struct {
 	pages        *web.Pages
 	lockSource   *locksAPI
 	lockCache    *pageCache[api.Locks]
-	historyCache *pageCache[api.History]
+	historyCache *pageCache[pageHistory]
+}
+
+// A pageHistory has the runs for the timelines, and the elections among their names. Both are cached
+// together, because Redis may lose its data while the runs are still shown.
+type pageHistory struct {
+	runs      api.History
+	elections web.ElectionIndex
 }
 
 func newPageAPI(a Agent, pages *web.Pages, locks *locksAPI) pageAPI {
-	return pageAPI{a, pages, locks, newPageCache[api.Locks](), newPageCache[api.History]()}
+	return pageAPI{a, pages, locks, newPageCache[api.Locks](), newPageCache[pageHistory]()}
 }
 
 // pageParams are the query parameters of the HTML page and of /page.json.
@@ -95,15 +103,23 @@ func (a pageAPI) view(ctx context.Context, q web.Query) web.View {
 	ctx, cancel := context.WithTimeout(ctx, pageTimeout)
 	defer cancel()
 	snap := web.Snapshot{Query: q, Status: a.agent.View.Status(ctx), Members: a.agent.View.Members()}
+	hasRedis := lockinfo.RedisStateOf(snap.Status.Locks.Backend) != lockinfo.RedisNone
+	snap.RecordedElections = web.ElectionIndex{}
+	if hasRedis { // before Shards reads Redis again, so that they match the names in the status
+		maps.Copy(snap.RecordedElections, a.agent.History.ExpectedElections())
+	}
 	services, err := a.agent.Services.Services()
 	snap.Services = services
 	snap.ServicesProblem = toProblem(err)
 	snap.Shards, _ = a.agent.Elections.Shards() // ServicesProblem already reports the same error
-	if snap.Status.Locks.Backend.Kind != api.BackendNone {
+	if hasRedis {
+		var history pageHistory
 		var wg sync.WaitGroup
-		wg.Go(func() { snap.History, snap.HistoryProblem = a.runHistory(ctx, q, snap.Status.Events.Seq) })
+		wg.Go(func() { history, snap.HistoryProblem = a.runHistory(ctx, q, snap.Status.Events.Seq) })
 		a.addLocks(ctx, &snap)
 		wg.Wait()
+		snap.History = history.runs
+		maps.Copy(snap.RecordedElections, history.elections)
 	} else {
 		snap.LocksProblem = api.KindNoRedis.Problem("",
 			"set redis.url in the configuration, or start with --redis redis://HOST:6379")
@@ -115,18 +131,30 @@ func (a pageAPI) view(ctx context.Context, q web.Query) web.View {
 // runHistory returns the runs for the timelines of the page that q selects. seq is the sequence
 // number of the agent's newest event; a change of seq makes the cache expire sooner. The page of
 // one election or lock bypasses the cache.
-func (a pageAPI) runHistory(ctx context.Context, q web.Query, seq uint64) (api.History, *api.Problem) {
+func (a pageAPI) runHistory(ctx context.Context, q web.Query, seq uint64) (pageHistory, *api.Problem) {
 	if q.Kind == web.KindElection || q.Kind == web.KindLock {
-		history, err := a.agent.History.History(ctx, api.HistoryQuery{Name: q.Name, Limit: pageRuns})
-		return history, toProblem(lockError(err))
+		history, err := a.readHistory(ctx, api.HistoryQuery{Name: q.Name, Limit: pageRuns})
+		return history, toProblem(err)
 	}
-	history, problem, _ := a.historyCache.get(ctx, seq, func(ctx context.Context) (api.History, error) {
+	history, problem, _ := a.historyCache.get(ctx, seq, func(ctx context.Context) (pageHistory, error) {
 		ctx, cancel := context.WithTimeout(ctx, redisTimeout)
 		defer cancel()
-		history, err := a.agent.History.History(ctx, api.HistoryQuery{Limit: pageRuns, PerName: pageRunsPerLock})
-		return history, lockError(err)
+		return a.readHistory(ctx, api.HistoryQuery{Limit: pageRuns, PerName: pageRunsPerLock})
 	})
 	return history, problem
+}
+
+// readHistory reads the runs first, so that the elections cover the newest of them too.
+func (a pageAPI) readHistory(ctx context.Context, q api.HistoryQuery) (pageHistory, error) {
+	runs, err := a.agent.History.History(ctx, q)
+	if err != nil {
+		return pageHistory{}, lockError(err)
+	}
+	elections, err := a.agent.History.RecordedElections(ctx)
+	if err != nil {
+		return pageHistory{}, lockError(err)
+	}
+	return pageHistory{runs, elections}, nil
 }
 
 // addLocks fills in the lock fields of snap.

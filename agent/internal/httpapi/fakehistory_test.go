@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/web"
 )
 
 // fakeHistory has no runs, and accepts every report.
@@ -16,3 +17,7 @@ func (fakeHistory) History(context.Context, api.HistoryQuery) (api.History, erro
 func (fakeHistory) RecordRun(context.Context, string, api.RunReport) error { return nil }
 
 func (fakeHistory) ForgetHistory(context.Context, string) error { return nil }
+
+func (fakeHistory) RecordedElections(context.Context) (web.ElectionIndex, error) { return nil, nil }
+
+func (fakeHistory) ExpectedElections() web.ElectionIndex { return nil }

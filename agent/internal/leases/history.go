@@ -24,6 +24,18 @@ func (t *Table) History(ctx context.Context, q api.HistoryQuery) (api.History, e
 	return history, nil
 }
 
+// RunSummaries returns the summary of each name in the history.
+func (t *Table) RunSummaries(ctx context.Context) ([]lockclient.RunSummary, error) {
+	if t == nil {
+		return nil, noRedisProblem()
+	}
+	summaries, err := t.client.RunSummaries(ctx)
+	if err != nil {
+		return nil, redisProblem(err)
+	}
+	return summaries, nil
+}
+
 // RecordRun writes a run to the history. Unlike RenewLock, it does not recover a lease from before a
 // restart of the agent: that would renew a lock that the client may no longer need.
 func (t *Table) RecordRun(ctx context.Context, name string, r api.RunReport) error {

@@ -131,7 +131,9 @@ func narrowToSubject(s Snapshot) Snapshot {
 		if q.Kind == KindService {
 			return set.Service == q.Name
 		}
-		return set.Name == q.Name
+		_, inElection := ElectionIndex{set.Name: len(set.Shards)}.ElectionOf(q.Name)
+		ownsLock := q.Kind == KindLock && inElection
+		return set.Name == q.Name || ownsLock
 	})
 	elections := NewElectionIndex(s.Shards)
 	concerns := func(lock string) bool {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/lockclient"
 )
 
 // TimelineList is the view model of the status page's list of elections or its list of jobs. A run is one
@@ -79,6 +80,33 @@ func NewElectionIndex(doc api.Shards) ElectionIndex {
 	return out
 }
 
+// AddRecorded adds name if the history records it with the kind of an election. The history does not
+// have the number of shards, so any shard counts.
+func (o ElectionIndex) AddRecorded(name string, kind lockclient.RunKind) {
+	switch kind {
+	case lockclient.KindLeader:
+		o[name] = 1
+	case lockclient.KindShard:
+		o[name] = api.MaxShards
+	}
+}
+
+// allElections returns the elections of s, with or without known candidates.
+func allElections(s Snapshot) ElectionIndex {
+	out := NewElectionIndex(s.Shards)
+	if u := s.Shards.Unknown; u != nil {
+		for _, name := range u.Names {
+			out[name] = max(out[name], 1)
+		}
+	}
+	for name, shards := range s.RecordedElections {
+		if out[name] == 0 {
+			out[name] = shards
+		}
+	}
+	return out
+}
+
 // ElectionOf returns the election that a lock belongs to. If there is none, ok is false and name
 // is the lock's name without any shard suffix.
 func (o ElectionIndex) ElectionOf(lock string) (name string, ok bool) {
@@ -94,18 +122,19 @@ type timelineBuilder struct {
 	query    Query
 	now      time.Time
 	expected api.StatusExpected
+	index    ElectionIndex
 	terms    map[string][]api.Run // leadership terms, by election name
 	runs     map[string][]api.Run // runs by job name; runs of a lock NAME/i are listed under NAME
 }
 
 func newTimelineBuilder(s Snapshot) timelineBuilder {
 	b := timelineBuilder{query: s.Query, now: s.Status.AsOf, expected: s.Status.Expected, terms: map[string][]api.Run{}, runs: map[string][]api.Run{}}
+	b.index = allElections(s)
 	if redisDown(s.Status) {
 		return b // the history is an old copy
 	}
-	elections := NewElectionIndex(s.Shards)
 	for _, r := range s.History.Runs {
-		if name, ok := elections.ElectionOf(r.Name); ok {
+		if name, ok := b.index.ElectionOf(r.Name); ok {
 			b.terms[name] = append(b.terms[name], r)
 		} else {
 			b.runs[name] = append(b.runs[name], r)
@@ -119,14 +148,42 @@ func (b timelineBuilder) elections(doc api.Shards) TimelineList {
 	for _, set := range doc.Elections {
 		rows = append(rows, b.election(set))
 	}
-	return b.list(append(rows, b.unknownRows(doc.Unknown, KindElection)...), "election")
+	add := func(t Timeline) {
+		if !slices.ContainsFunc(rows, func(other Timeline) bool { return other.Key == t.Key }) {
+			rows = append(rows, t)
+		}
+	}
+	for _, t := range slices.Concat(b.unknownRows(doc.Unknown, KindElection), b.unknownRows(b.expected.Unknown, KindElection)) {
+		if b.index[t.Key] > 0 {
+			add(t)
+		}
+	}
+	for name := range b.terms {
+		add(b.electionWithoutCandidates(name))
+	}
+	return b.list(rows, "election")
 }
 
-// jobs returns the timelines of the names that are not among the elections.
-func (b timelineBuilder) jobs(elections api.Shards) TimelineList {
+// electionWithoutCandidates returns the timeline of an election of which only the terms are known.
+func (b timelineBuilder) electionWithoutCandidates(name string) Timeline {
+	shards := 1
+	for _, r := range b.terms[name] {
+		if _, shard := splitShardLock(r.Name); r.Name != name {
+			shards = max(shards, shard+1)
+		}
+	}
+	out := b.election(api.ShardSet{Name: name, Shards: make([]api.Shard, shards)})
+	out.Note = "no known candidates"
+	if out.State != "failed" {
+		out.State = "left"
+	}
+	return out
+}
+
+// jobs returns the timelines of the names that are not elections.
+func (b timelineBuilder) jobs() TimelineList {
 	rows := slices.DeleteFunc(b.unknownRows(b.expected.Unknown, KindLock), func(t Timeline) bool {
-		isListed := slices.ContainsFunc(elections.Elections, func(s api.ShardSet) bool { return s.Name == t.Key })
-		return isListed || b.runs[t.Key] != nil || elections.Unknown != nil && slices.Contains(elections.Unknown.Names, t.Key)
+		return b.index[t.Key] > 0 || b.runs[t.Key] != nil
 	})
 	for name, runs := range b.runs {
 		rows = append(rows, b.job(name, runs))

@@ -403,3 +403,34 @@ func TestJSONLinkOfAnIdleJobLeadsToItsHistory(t *testing.T) {
 		}
 	}
 }
+
+func TestTermsOfAnElectionAreNeverShownAsAJob(t *testing.T) {
+	term := runBetween("mail/1", "a", 10, 0, api.RunRunning, 0, "")
+	running := api.ShardSet{Name: "mail", Shards: []api.Shard{owner(0, term), owner(1, term)}, Hosts: []api.ShardHost{candidate("a", 2)}}
+	stopped := api.StatusExpected{Problems: []api.ExpectedName{{Name: "mail", Problem: api.RunNoCandidates}}}
+	for _, tt := range []struct {
+		name     string
+		query    web.Query
+		sets     []api.ShardSet
+		expected api.StatusExpected
+		want     string
+	}{
+		{name: "no candidates for a moment", want: "left: no known candidates"},
+		{name: "no candidates for long", expected: stopped, want: "failed: no known candidates"},
+		{name: "the election's page", query: web.Query{Kind: web.KindElection, Name: "mail"}, want: "left: no known candidates"},
+		{name: "a member's page", query: web.Query{Kind: web.KindMember, Name: "a"}, want: "left: no known candidates"},
+		{name: "a shard's lock page", query: web.Query{Kind: web.KindLock, Name: "mail/1"}, sets: []api.ShardSet{running}, want: "alive: 2 shards, 1 candidate"},
+	} {
+		v := web.NewView(web.Snapshot{
+			Query: tt.query, Status: api.Status{AsOf: asOf, Expected: tt.expected}, Shards: api.Shards{Elections: tt.sets},
+			History: api.History{Runs: []api.Run{term}}, RecordedElections: web.ElectionIndex{"mail": api.MaxShards},
+		})
+		if len(v.Jobs.Rows) != 0 || len(v.Elections.Rows) != 1 {
+			t.Errorf("%s: the page has %d jobs and %d elections, want only one election", tt.name, len(v.Jobs.Rows), len(v.Elections.Rows))
+			continue
+		}
+		if row := v.Elections.Rows[0]; row.State+": "+row.Note != tt.want {
+			t.Errorf("%s: the election is shown as %q, want %q", tt.name, row.State+": "+row.Note, tt.want)
+		}
+	}
+}

@@ -31,6 +31,9 @@ type Snapshot struct {
 	History      api.History
 	// HistoryProblem is the error from reading History, or nil.
 	HistoryProblem *api.Problem
+	// RecordedElections has the elections that the history knows. Shards lacks those of them that
+	// have no known candidate.
+	RecordedElections ElectionIndex
 }
 
 // View is the view model of the page, with all values formatted as text. Its JSON is only for
@@ -119,7 +122,7 @@ func NewView(s Snapshot) View {
 		Members:     membersTable(s.Members, st, s.Query),
 		Services:    servicesTable(s.Services, s.ServicesProblem, f),
 		Elections:   timelines.elections(s.Shards),
-		Jobs:        timelines.jobs(s.Shards),
+		Jobs:        timelines.jobs(),
 		HistoryNote: historyNote(s),
 		Spans:       s.Query.spanChoices(),
 		Detail:      newDetail(s),

@@ -10,6 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/feed"
 	"github.com/peerhq/peer/agent/internal/httpapi"
+	"github.com/peerhq/peer/agent/internal/web"
 )
 
 // fakeAgent holds the state that the status page shows. Tests set this state directly.
@@ -165,3 +166,7 @@ func twoServices() api.Services {
 		}},
 	}}
 }
+
+func (fakeHistory) RecordedElections(context.Context) (web.ElectionIndex, error) { return nil, nil }
+
+func (fakeHistory) ExpectedElections() web.ElectionIndex { return nil }
