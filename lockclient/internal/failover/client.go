@@ -5,12 +5,26 @@ import (
 	"slices"
 )
 
-// checkClient returns why a new client on this host could not use the next primary.
+// answersOnlyFromLostHost reports whether some of sentinels have answered, and all of those would die.
+func (j judge) answersOnlyFromLostHost(sentinels []Sentinel) bool {
+	answered := slices.DeleteFunc(slices.Clone(sentinels), func(s Sentinel) bool { return s.Primary == "" })
+	return len(answered) > 0 && !slices.ContainsFunc(answered, func(s Sentinel) bool { return !j.isLost(s.Addr) })
+}
+
+// urlNote says if only the clients that are already running would find the next primary, because they
+// have discovered the other Sentinels. It returns "" otherwise.
+func (j judge) urlNote() string {
+	if !j.answersOnlyFromLostHost(j.listed()) || j.answersOnlyFromLostHost(j.Sentinels) {
+		return ""
+	}
+	return "the redis url leads only to the Sentinel on the primary's host, so a command or agent that starts after that host has died would not find Redis: list every Sentinel"
+}
+
+// checkClient returns why a client on this host could not use the next primary.
 func (j judge) checkClient() Problem {
-	usable := slices.DeleteFunc(j.listed(), func(s Sentinel) bool { return s.Primary == "" })
-	if len(usable) > 0 && !slices.ContainsFunc(usable, func(s Sentinel) bool { return !j.isLost(s.Addr) }) {
+	if j.answersOnlyFromLostHost(j.Sentinels) {
 		return Problem{
-			fmt.Sprintf("the only Sentinel in the redis url that answers this host is on that host, at %s", usable[0].Addr),
+			"no Sentinel on another host answers this one",
 			"list every Sentinel in the redis url, and check that this host can connect and log in to each",
 		}
 	}

@@ -64,6 +64,9 @@ func Judge(s Survey) Verdict {
 	if slices.ContainsFunc(candidates, func(s Sentinel) bool { return s.Replicas == nil }) {
 		v.Notes = append(v.Notes, "the replicas are not checked for a failover: add +sentinel|replicas to the ACL of the Sentinels' user")
 	}
+	if note := j.urlNote(); note != "" {
+		v.Notes = append(v.Notes, note)
+	}
 	v.Problem = j.checkClient()
 	v.Survives = leaders >= max(needed, 1) && v.Reason == ""
 	return v

@@ -165,16 +165,11 @@ func TestJudgeFollowsSentinelsRules(t *testing.T) {
 		"the primary misses it too":       {trio().set("flags", "s_down", replicaOn(3)).with(func(s *Survey) { s.Connected = 1 }), unknown},
 		"a majority of two":               {newSite(on(sentinelOn, 1, 2, 3), on(replicaOn, 2)), "add a third server"},
 
-		"the URL lists only the primary's": {trio().each(func(s *Sentinel) { s.Listed = s.Addr == sentinelOn(1) }), "list every Sentinel"},
-		"the URL lists only another":       {trio().each(func(s *Sentinel) { s.Listed = s.Addr == sentinelOn(2) }), survives},
-		"the URL names the primary's": {trio().each(func(s *Sentinel) {
-			s.Listed = s.Addr == sentinelOn(1)
-			s.Addr = strings.Replace(s.Addr, "10.0.0.1", "host-a", 1)
-			s.IPs = map[string]string{"host-a": "10.0.0.1"}
-		}), "host-a:26379 … list every Sentinel"},
-		"a replica refuses the user":  {trio().tried(Trial{Addr: replicaOn(3), Refusal: "no user", Fix: "add it"}), "at 10.0.0.3:6379, no user … add it"},
-		"a replica needs one replica": {trio().tried(Trial{Addr: replicaOn(3), MinReplicas: 1}), survives},
-		"a replica needs two":         {trio().tried(Trial{Addr: replicaOn(3), MinReplicas: 2}), "would have 1 … min-replicas-to-write 1"},
+		"the URL lists only the primary's": {trio().each(func(s *Sentinel) { s.Listed = s.Addr == sentinelOn(1) }), survives},
+		"only the primary's answers here":  {trio().answer(sentinelOn(2), Sentinel{}).answer(sentinelOn(3), Sentinel{}), "no Sentinel on another host"},
+		"a replica refuses the user":       {trio().tried(Trial{Addr: replicaOn(3), Refusal: "no user", Fix: "add it"}), "at 10.0.0.3:6379, no user … add it"},
+		"a replica needs one replica":      {trio().tried(Trial{Addr: replicaOn(3), MinReplicas: 1}), survives},
+		"a replica needs two":              {trio().tried(Trial{Addr: replicaOn(3), MinReplicas: 2}), "would have 1 … min-replicas-to-write 1"},
 
 		"a lone Sentinel":                    {sentinelsOn(1), unknown},
 		"no Sentinel answers":                {trio().each(func(s *Sentinel) { *s = Sentinel{Addr: s.Addr, Listed: true} }), unknown},
@@ -205,7 +200,12 @@ func TestJudgeReportsConflictsAndWhatItCannotCheck(t *testing.T) {
 		"different primaries":  {trio().answer(sentinelOn(1), Sentinel{Primary: "10.0.0.9:6379", Master: Instance{}, Others: []Instance{}}), "10.0.0.1:26379 names 10.0.0.9:6379, 10.0.0.2:26379 names 10.0.0.1:6379", ""},
 		"the package's line":   {trio().each(packaged), "names 127.0.0.1:6379 as the primary, a loopback address", ""},
 		"a developer's set-up": {newSite([]string{"localhost:26379"}, nil).each(packaged).with(func(s *Survey) { s.Primary = "127.0.0.1:6379" }), "", "only one Sentinel"},
-		"an older ACL":         {trio().each(func(s *Sentinel) { s.Replicas = nil }), "", "+sentinel|replicas"},
+		"the URL names only the primary's host": {trio().each(func(s *Sentinel) {
+			s.Listed = s.Addr == sentinelOn(1)
+			s.Addr = strings.Replace(s.Addr, "10.0.0.1", "host-a", 1)
+			s.IPs = map[string]string{"host-a": "10.0.0.1"}
+		}), "", "list every Sentinel"},
+		"an older ACL": {trio().each(func(s *Sentinel) { s.Replicas = nil }), "", "+sentinel|replicas"},
 	} {
 		v := Judge(tt.site.Survey)
 		for _, field := range [][2]string{{v.Conflict, tt.conflict}, {strings.Join(v.Notes, ""), tt.note}} {

@@ -5,7 +5,7 @@
 //
 //  1. A Sentinel wins an election (votes.go).
 //  2. That Sentinel has a replica to promote, and the remaining servers are a majority (replicas.go).
-//  3. A new client on this host finds the new primary, and can use it (client.go).
+//  3. A client on this host finds the new primary, and can use it (client.go).
 //
 // What could not be read is unknown: it causes no problem, but neither does it let a Verdict say that
 // locks survive. The package does not see whether a replica obeys Sentinel's commands, or whether the
