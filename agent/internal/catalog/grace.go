@@ -3,6 +3,7 @@ package catalog
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -71,14 +72,13 @@ func mayBeRestart(d difference, now time.Time) bool {
 	return replaced || d.after.State == cluster.Left || d.after.Cause == cluster.CauseCrashed
 }
 
-// start begins the grace periods of the instances in m's last record. A leader or shard gets none,
-// because another host may own its lock by now.
+// start begins the grace periods of the instances in m's last record. A shard gets none: a last resort
+// is chosen for a whole service, so a client that routes by key would disagree with its agent.
 func (t *graceTable) start(m *cluster.Member, now time.Time) {
 	for _, service := range m.Services {
 		e := &Endpoint{Member: *m, Service: service, Restarting: true}
-		_, elected := election.CandidateOf(m, &service)
 		hasGrace := slices.ContainsFunc(t.byMember[m.Name], func(g grace) bool { return g.endpoint.Service.Key() == service.Key() })
-		if elected || hasGrace || e.Status() == rotation.Out {
+		if e.ownsShard() || hasGrace || e.Status() == rotation.Out {
 			continue
 		}
 		t.byMember[m.Name] = append(t.byMember[m.Name], grace{e, now.Add(restart.AgentWindow)})
@@ -92,7 +92,7 @@ func (t *graceTable) review(name string, now time.Time) {
 	m := findMember(t.view, name)
 	remaining := t.byMember[name][:0]
 	for _, g := range t.byMember[name] {
-		if m == nil || !now.Before(g.end) || endsGrace(m, g.endpoint) {
+		if m == nil || !now.Before(g.end) || endsGrace(m, g.endpoint) || hasSuccessor(t.view, g.endpoint) {
 			t.changed[g.endpoint.Service.Name] = true
 			continue
 		}
@@ -128,7 +128,9 @@ func findMember(v *cluster.View, name string) (found *cluster.Member) {
 // instance proves nothing, because every agent starts with critical checks and no announcements.
 func endsGrace(m *cluster.Member, old *Endpoint) bool {
 	moved := old.Service.Addr == "" && m.Addr.Addr() != old.Member.Addr.Addr()
-	if m.Draining || moved {
+	_, leads := election.CandidateOf(&old.Member, &old.Service) // a drain of its host does not stop a leader
+	drained := m.Draining && !leads
+	if drained || moved {
 		return true
 	}
 	for _, service := range m.Services {
@@ -139,6 +141,20 @@ func endsGrace(m *cluster.Member, old *Endpoint) bool {
 		}
 	}
 	return false
+}
+
+// hasSuccessor reports whether old is a leader's instance, and v shows that its lock has been granted
+// again, whether or not the successor is in rotation yet.
+func hasSuccessor(v *cluster.View, old *Endpoint) bool {
+	leader, elected := election.CandidateOf(&old.Member, &old.Service)
+	if !elected {
+		return false
+	}
+	fence, _ := strconv.ParseUint(old.Service.Meta["fence"], 10, 64)
+	succeeds := func(c cluster.Candidate) bool {
+		return c.Election == leader.Election && slices.ContainsFunc(c.Owned, func(claim cluster.Claim) bool { return claim.Fence > fence })
+	}
+	return slices.ContainsFunc(v.Members, func(m cluster.Member) bool { return slices.ContainsFunc(m.Candidates, succeeds) })
 }
 
 // isSameInstance reports whether service, from a later record, is the instance old. The default id

@@ -1,6 +1,7 @@
 package catalog_test
 
 import (
+	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/cluster"
 )
 
@@ -28,7 +30,12 @@ var memberChanges = map[string]func(*cluster.Member){
 	"drain":      setServices(cluster.Service{Name: "web", Port: 80, Health: "critical", Draining: true}),
 	"new-id":     setServices(cluster.Service{Name: "web", ID: "other", Port: 80}),
 	"deregister": setServices(),
-	"lead": func(m *cluster.Member) {
+	"lead":       func(m *cluster.Member) { lead(m, 7) },
+	"resign": func(m *cluster.Member) {
+		m.Services = nil
+		m.Candidates = []cluster.Candidate{{Election: "web", Service: "web", Port: 80}}
+	},
+	"own-shard": func(m *cluster.Member) {
 		m.Services = []cluster.Service{{Name: "web", ID: "web/0", Port: 80, Meta: map[string]string{"shard": "0", "fence": "7"}}}
 		m.Candidates = []cluster.Candidate{{Election: "web", Service: "web", Port: 80, Shards: 1, Owned: []cluster.Claim{{Fence: 7}}}}
 	},
@@ -36,6 +43,12 @@ var memberChanges = map[string]func(*cluster.Member){
 	"ephemeral":  func(m *cluster.Member) { m.Ephemeral = true },
 	"move":       func(m *cluster.Member) { m.Addr = netip.MustParseAddrPort("10.9.9.9:7946") },
 	"rename":     func(m *cluster.Member) { m.Name = "c" },
+}
+
+func lead(m *cluster.Member, fence uint64) {
+	c := cluster.Candidate{Election: "web", Service: "web", Port: 80, Owned: []cluster.Claim{{Fence: fence}}}
+	m.Candidates = []cluster.Candidate{c}
+	m.Services = []cluster.Service{{Name: "web", ID: election.InstanceID(c, 0), Port: 80, Meta: map[string]string{"shard": "0", "fence": fmt.Sprint(fence)}}}
 }
 
 func setState(state cluster.State, cause cluster.Cause) func(*cluster.Member) {
@@ -77,7 +90,12 @@ func TestInstanceOfStoppedAgentIsLastResortDuringGracePeriod(t *testing.T) {
 		"deregister+stop":                      none,
 		"critical crash":                       none,
 		"ephemeral stop":                       none,
-		"lead stop":                            none,
+		"own-shard stop":                       none,
+		"lead stop":                            grace,
+		"lead stop 5s":                         none,
+		"lead drain-host stop":                 grace,
+		"lead stop start lead":                 live,
+		"lead resign+stop":                     none,
 		"unreachable":                          none,
 		"silent crash":                         none,
 		"silent start":                         none,
@@ -133,5 +151,39 @@ func TestFlappingHostIsPreferredToRestartingHost(t *testing.T) {
 	next, err := c.Next(api.NextQuery{Service: "web", Count: 2})
 	if err != nil || len(next.Peers) != 1 || next.Peers[0].Name != "b" {
 		t.Errorf(`Next = %+v, %v; want only the flapping host "b"`, next.Peers, err)
+	}
+}
+
+// The successor's claim ends the window of the former leader, even before the successor is healthy.
+func TestRestartingLeaderIsNeverListedBesideItsSuccessor(t *testing.T) {
+	for _, health := range []string{"passing", "critical"} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newFakeCluster()
+			c := w.catalog()
+			former := cluster.Member{Name: "b", Instance: 1, State: cluster.Alive}
+			successor := cluster.Member{Name: "c", Instance: 2, State: cluster.Alive}
+			listedAfter := func(change func()) (nodes []string) {
+				change()
+				former.Index = w.view.Index + 1
+				successor.Index = former.Index
+				w.view = &cluster.View{Index: former.Index, Members: []cluster.Member{former, successor}}
+				c.Observe(w.view)
+				for _, instance := range reread(t, c, "web", api.ServiceGroup{}).Instances {
+					nodes = append(nodes, instance.Node)
+				}
+				return nodes
+			}
+			listedAfter(func() { lead(&former, 7) })
+			if got := listedAfter(func() { memberChanges["stop"](&former) }); !slices.Equal(got, []string{"b"}) {
+				t.Errorf("while the leader's agent restarts, the instances are on %v, want b", got)
+			}
+			got := listedAfter(func() {
+				lead(&successor, 8)
+				successor.Services[0].Health = health
+			})
+			if !slices.Equal(got, []string{"c"}) {
+				t.Errorf("with a %s successor, the instances are on %v, want only c", health, got)
+			}
+		})
 	}
 }
