@@ -1,14 +1,44 @@
 package agent
 
 import (
+	"slices"
+	"time"
+
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/checks"
 )
+
+// firstProbeWait is how long after a restart the first probes may delay readiness. It is twice a
+// check's default timeout.
+const firstProbeWait = 10 * time.Second
 
 // Ready runs the readiness checks, and reports whether none of them failed.
 func (mon *monitor) Ready() (bool, []api.Check) {
-	checks := mon.checkReady(mon.membership.cluster.View(), mon.membership.cluster.Stats())
-	return noneFailed(checks), checks
+	stats := mon.membership.cluster.Stats()
+	results := mon.checkReady(mon.membership.cluster.View(), stats)
+	if keys := mon.membership.unprobedInstances(stats); len(keys) > 0 {
+		results = append(results, api.Check{
+			Name: "services", Status: api.CheckFail, Text: "waiting for the first health check since the restart: " + text.ShortList(keys),
+		})
+	}
+	return noneFailed(results), results
+}
+
+// unprobedInstances returns the keys of this host's instances that were in rotation before the restart,
+// and are out of it only until their first probe. A rolling restart must not move on before that.
+func (ms *membership) unprobedInstances(stats cluster.Stats) (keys []string) {
+	if !stats.Restarted || time.Since(ms.started) >= firstProbeWait {
+		return nil
+	}
+	awaitsProbe := func(s checks.Status) bool { return s.Kind != string(api.CheckTTL) && s.Checked.IsZero() }
+	for _, instance := range ms.cluster.Self().Services {
+		if ms.recent.WasInRotation(instance) && slices.ContainsFunc(ms.registry.CheckStatuses(instance.Key()), awaitsProbe) {
+			keys = append(keys, instance.Key())
+		}
+	}
+	return keys
 }
 
 func noneFailed(checks []api.Check) bool {

@@ -15,9 +15,6 @@ import (
 )
 
 const (
-	fileName = "rotation.json"
-	schema   = "peer.rotation/v1"
-
 	// diskTimeout is short, because a hint is not worth delaying the agent's start or stop. A slower
 	// write still completes in the background.
 	diskTimeout = 250 * time.Millisecond
@@ -32,14 +29,15 @@ type document struct {
 // a data directory that it cannot use.
 type file struct {
 	path    string
+	schema  string
 	fs      cluster.FS
 	logger  hclog.Logger
 	queue   diskqueue.Queue
 	content []byte // what is known to be on the disk
 }
 
-func newFile(cfg Config) *file {
-	f := &file{path: filepath.Join(cfg.DataDir, fileName), fs: cfg.FS, logger: cfg.Logger}
+func newFile(cfg Config, name, schema string) *file {
+	f := &file{path: filepath.Join(cfg.DataDir, name), schema: schema, fs: cfg.FS, logger: cfg.Logger}
 	if f.fs == nil {
 		f.fs = cluster.Disk()
 	}
@@ -60,7 +58,7 @@ func (f *file) read() summary {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		f.logger.Debug("failed to read which services were in rotation", "file", f.path, "err", err)
 	}
-	if err != nil || doc.Schema != schema {
+	if err != nil || doc.Schema != f.schema {
 		return nil
 	}
 	f.content = data
@@ -69,7 +67,7 @@ func (f *file) read() summary {
 
 // write stores s unless the file already has it, and reports whether it tried to.
 func (f *file) write(s summary) bool {
-	data, _ := json.Marshal(document{schema, s}) // cannot fail: only strings
+	data, _ := json.Marshal(document{f.schema, s}) // cannot fail: only strings
 	if bytes.Equal(data, f.content) {
 		return false
 	}

@@ -1,5 +1,6 @@
 // Package recent remembers across a restart which services were in rotation, so that the new agent
-// waits for those to return and fails other lookups at once.
+// waits for those to return and fails other lookups at once. It also remembers that of this host's own
+// instances, whose first probes the new agent's readiness waits for.
 //
 // What it stores is only a hint. It never makes an instance selectable, and if its file is missing
 // or damaged, every service may return.
@@ -7,6 +8,7 @@ package recent
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -44,42 +46,77 @@ type Catalog interface {
 	Settling() bool
 }
 
-// A Tracker reads the previous agent's file, and keeps it up to date for the next agent.
+// A Tracker reads the previous agent's files, and keeps them up to date for the next agent.
 type Tracker struct {
+	services  ledger // of the whole cluster
+	instances ledger // of this host
+	catalog   Catalog
+	cancel    context.CancelFunc
+	running   sync.WaitGroup
+}
+
+// A ledger is one file, with what it held at the start and what has happened since.
+type ledger struct {
 	file     *file   // nil without a data directory
 	previous summary // immutable; nil if unknown
 	history  history
-	catalog  Catalog
-	cancel   context.CancelFunc
-	running  sync.WaitGroup
+}
+
+func openLedger(cfg Config, name, schema string) ledger {
+	l := ledger{history: history{}}
+	if cfg.DataDir != "" {
+		l.file = newFile(cfg, name, schema)
+		l.previous = l.file.read()
+		l.history.observe(l.previous, time.Now())
+	}
+	return l
+}
+
+// store writes current, and the entries that left the rotation less than keep ago. It reports whether
+// the file needed a write.
+func (l ledger) store(current summary, keep time.Duration) bool {
+	now := time.Now()
+	l.history.observe(current, now)
+	l.history.forget(now.Add(-keep))
+	return l.file.write(l.history.summary())
 }
 
 // Open reads what the previous agent has stored.
 func Open(cfg Config) *Tracker {
-	t := &Tracker{history: history{}}
-	if cfg.DataDir != "" {
-		t.file = newFile(cfg)
-		t.previous = t.file.read()
-		t.history.observe(t.previous, time.Now())
+	return &Tracker{
+		services:  openLedger(cfg, "rotation.json", "peer.rotation/v1"),
+		instances: openLedger(cfg, "local-rotation.json", "peer.local-rotation/v1"),
 	}
-	return t
+}
+
+// WasInRotation reports whether an instance of this host may have been in rotation before the restart.
+// Releases up to v0.14.0 have recorded only its service. It is safe for concurrent use.
+func (t *Tracker) WasInRotation(instance cluster.Service) bool {
+	if t.instances.previous == nil {
+		return t.MayReturn(api.NextQuery{Service: instance.Name})
+	}
+	return slices.Contains(t.instances.previous[instance.Name], instance.Key())
 }
 
 // MayReturn reports whether an instance that matches q may have been in rotation before the restart.
 // It is safe for concurrent use.
 func (t *Tracker) MayReturn(q api.NextQuery) bool {
-	return t.previous == nil || t.previous.matches(q)
+	return t.services.previous == nil || t.services.previous.matches(q)
 }
 
-// WriteIsStuck reports whether a write of the file hangs. It is safe for concurrent use.
-func (t *Tracker) WriteIsStuck() bool { return t.file != nil && t.file.queue.IsStuck() }
+// WriteIsStuck reports whether a write of a file hangs. It is safe for concurrent use.
+func (t *Tracker) WriteIsStuck() bool {
+	return t.isStored() && (t.services.file.queue.IsStuck() || t.instances.file.queue.IsStuck())
+}
+
+func (t *Tracker) isStored() bool { return t.services.file != nil }
 
 // Start follows c until Stop or Kill is called.
 func (t *Tracker) Start(c Catalog) {
 	ctx, cancel := context.WithCancel(context.Background())
 	t.catalog = c
 	t.cancel = cancel
-	if t.file != nil {
+	if t.isStored() {
 		t.running.Go(func() { t.follow(ctx) })
 	}
 }
@@ -88,7 +125,7 @@ func (t *Tracker) Start(c Catalog) {
 // restarting too. It must be called before the agent withdraws its own services.
 func (t *Tracker) Stop() {
 	t.Kill()
-	if t.file != nil {
+	if t.isStored() {
 		t.store(t.catalog.State(), restart.AgentWindow)
 	}
 }
@@ -115,16 +152,19 @@ func (t *Tracker) follow(ctx context.Context) {
 	}
 }
 
-// store updates the file from state, and keeps entries that left the rotation less than keep ago.
-// It reports whether the file needed a write.
-func (t *Tracker) store(state *catalog.State, keep time.Duration) bool {
-	if t.previous == nil && t.catalog.Settling() { // state may lack services that are about to return
+// store updates the files from state, and keeps entries that left the rotation less than keep ago.
+// It reports whether a file needed a write.
+func (t *Tracker) store(state *catalog.State, keep time.Duration) (wrote bool) {
+	if t.services.previous == nil && t.catalog.Settling() { // state may lack services that are about to return
 		return false
 	}
-	now := time.Now()
-	t.history.observe(summarize(state), now)
-	t.history.forget(now.Add(-keep))
-	return t.file.write(t.history.summary())
+	wrote = t.services.store(summarize(state), keep)
+	local := summarizeLocal(state)
+	neverNeeded := len(local) == 0 && t.instances.file.content == nil
+	if !neverNeeded && t.instances.store(local, keep) {
+		return true
+	}
+	return wrote
 }
 
 // writeBudget is a token bucket. The zero value is full.

@@ -42,6 +42,25 @@ func summarize(state *catalog.State) summary {
 	return s
 }
 
+// summarizeLocal returns a summary of the services of this host. In place of filters, it has the keys of
+// their instances that are in rotation here.
+func summarizeLocal(state *catalog.State) summary {
+	s := summary{}
+	for _, service := range state.Services {
+		for _, e := range service.Endpoints {
+			if !e.Member.Self {
+				continue
+			}
+			keys := s[service.Name]
+			if e.Status() != rotation.Out {
+				keys = append(keys, e.Service.Key())
+			}
+			s[service.Name] = keys
+		}
+	}
+	return s
+}
+
 func filtersInRotation(service *catalog.Service) []string {
 	filters := map[string]bool{}
 	for _, e := range service.Endpoints {
