@@ -1,8 +1,9 @@
 // Package cluster tracks which hosts are alive. It joins a host to a cluster through gossip,
 // without central servers, and reports each membership change once and in order.
 //
+//	seeds := []string{"10.0.0.1"}
 //	c, err := cluster.Start(cluster.Config{
-//		Name: "host-b", Bind: "10.0.0.2:7946", Seeds: []string{"10.0.0.1"}, KeyFile: "gossip.key",
+//		Name: "host-b", Bind: "10.0.0.2:7946", Seeds: seeds, KeyFile: "gossip.key", Logger: hclog.Default(),
 //	})
 //	if err != nil {
 //		return err
@@ -10,15 +11,22 @@
 //	defer c.Close()
 //	defer c.Leave(context.Background()) // without this, the others report a crash
 //
+//	// Start succeeds with a wrong key or a dead seed too, and the View then has only this member.
+//	if err := c.Join(ctx, seeds)[0].Err; err != nil {
+//		return err
+//	}
+//	peers := selector.New(selector.Config[cluster.Member]{ID: func(m cluster.Member) string { return m.Name }})
 //	for {
 //		view := c.View()
-//		fmt.Println(len(view.Eligible()), "members are in rotation")
+//		peers.Set(view.Eligible()) // peers.Next now picks a live member by round robin
 //		if err := c.Changed(ctx, view.Index); err != nil {
 //			return err
 //		}
 //	}
 //
-// The package handles membership only; it provides no load balancing, locks or HTTP API.
+// The package handles membership only. Package selector does the load balancing, and package lockclient
+// the locks. The program in cmd/peer/examples/embedded uses all three: it joins, takes a lock, and picks
+// live members by round robin.
 //
 // # Where to start
 //

@@ -7,6 +7,9 @@
 // [Selector.Next] for each request. To try other peers when the first does not respond, range over
 // [Selector.All].
 //
+// To balance across the live members of package cluster, call Set(view.Eligible()) for each new View,
+// as that package's overview and the program in cmd/peer/examples/embedded do.
+//
 // # When peers join or leave
 //
 // Simple round robin implementations lose their position when the list changes. Restarting from the

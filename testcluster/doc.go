@@ -1,9 +1,19 @@
-// Package testcluster runs end-to-end tests on clusters of agents. A test scenario is written once
-// against a [World], which is a test environment: virtual time, loopback, or real binaries. The
-// packages memnet, memfs and testredis provide the network, disk and Redis, and do not link the
-// agent.
+// Package testcluster runs end-to-end tests on clusters of agents. This one kills one of three, and
+// checks that the others stop selecting it. It runs in virtual time, and takes a fraction of a second:
 //
-// It is imported by tests only.
+//	func Test(t *testing.T) {
+//		testcluster.Virtual(t, func(w *testcluster.World) {
+//			nodes := w.StartMany(3)
+//			w.Whole(nodes, 10*time.Second) // waits until they have converged
+//			nodes[2].Kill()
+//			w.AllSee(nodes[:2], nodes[2].Name, "failed", time.Second)
+//			w.Rotation(nodes[0], nodes[:2])
+//		})
+//	}
+//
+// A scenario is written once against a [World], which is a test environment: virtual time, loopback,
+// or real binaries. The packages memnet, memfs and testredis provide the network, disk and Redis, and
+// do not link the agent. Only tests import these packages.
 //
 // # Faults
 //

@@ -19,13 +19,16 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/selector"
 )
 
-var _ = []any{fmt.Sprint, agent.Start, api.NewClient, cluster.Start, lockclient.Start}
+var _ = []any{fmt.Sprint, hclog.Default, selector.RoundRobin, agent.Start, api.NewClient, cluster.Start, lockclient.Start}
 
 func write(context.Context, uint64) error { return nil }
 
