@@ -39,3 +39,15 @@ await() {
 	done
 	[ -z "$output" ] || indent <<<"$output"
 }
+
+# block PAGE HEADING [N] prints the first or Nth block of commands under a heading of a page in $manual.
+# If there is none, it prints a command that fails.
+block() {
+	awk -v heading="$2" -v want="${3-1}" '
+		/^```/ { fenced = !fenced; next }
+		!fenced && /^#/ { sub(/^#+ /, ""); inside = $0 == heading }
+		{ code = inside && (fenced || sub(/^    /, "")); if (code && !previous) n++; previous = code }
+		code && n == want { print; found = 1 }
+		END { if (!found) print "echo \"The manual has no such block.\"; false" }
+	' "$manual/$1"
+}

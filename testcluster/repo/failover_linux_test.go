@@ -51,16 +51,13 @@ var workload = fmt.Sprintf(`
 
 var workers = []string{"leader", "shard0", "shard1", "python"}
 
-// A reader follows start.md and then the recipe for Sentinel, with its default timings. All work must
-// resume after each fault, and none may run twice.
+// Three hosts run with the settings of start.md. All work must resume after each fault, and none may
+// run twice.
 func TestSentinelRecipeKeepsLocksExclusive(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	inNamespaces(t, func(lan *lan) {
-		for _, s := range steps(t, "cmd/peer/manual/start.md") {
-			follow(t, lan, s)
-		}
-		followSentinelRecipe(t, lan)
+		startWithSentinel(t, lan)
 		outside := lan.machines[workstation]
 		lan.machines["host-a"].run(t, workload) // first, so that it has the work when its cable is cut
 		awaitWork(t, lan, "the start")
@@ -76,7 +73,7 @@ func TestSentinelRecipeKeepsLocksExclusive(t *testing.T) {
 
 		leaders := readText(t, filepath.Join(lan.dir, "leader.tokens"))
 		script := regexp.MustCompile(`(?ms)^    \(\n      sentinel\(\).*?^    \)$`).FindString(readText(t, redisPage))
-		lan.machines[second].await(t, strings.ReplaceAll(`redis-cli() { command redis-cli -p 6380 "$@"; }`+"\n"+script, "\n    ", "\n"))
+		lan.machines[second].await(t, strings.ReplaceAll(script, "\n    ", "\n"))
 		third := awaitPrimary(t, lan, second, second)
 		awaitReplicas(t, lan.machines[third])
 		awaitWork(t, lan, "a planned failover")
@@ -91,26 +88,36 @@ func TestSentinelRecipeKeepsLocksExclusive(t *testing.T) {
 	})
 }
 
-// followSentinelRecipe runs the recipe's blocks, changes the settings and restarts the agents.
-func followSentinelRecipe(t *testing.T, lan *lan) {
-	for _, b := range codeBlocks(t, redisPage) {
-		if b.language != "sh" {
-			continue
-		}
-		for _, name := range machinesOf(b.text) {
-			lan.machines[name].run(t, b.text)
-		}
-		// On the wrong host, or when repeated, a step must not replace a configuration.
-		if output, ok := lan.machines["host-a"].try(t, b.text); ok && strings.Contains(b.text, ".conf") {
-			t.Fatalf("this step succeeds on host-a although its file exists:\n%s%s", b.text, output)
-		}
+// settingsFile matches a here-document of start.md, and the file in /etc to which it goes.
+var settingsFile = regexp.MustCompile(`(?ms)(/etc/\S+) <<END\n.*?^END$`)
+
+// startWithSentinel writes the settings files of start.md, and starts the servers and the agents.
+// These hosts have neither apt nor systemd; .ci/scenario-hosts runs the page's commands.
+func startWithSentinel(t *testing.T, lan *lan) {
+	files := settingsFile.FindAllString(readText(t, "cmd/peer/manual/start.md"), -1)
+	if len(files) != 4 {
+		t.Fatalf("start.md writes %d settings files, want two for peer, one for Redis and one for Sentinel", len(files))
 	}
-	settings := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(readText(t, redisPage))[1]
+	lan.machines[workstation].run(t, "go build -o peer ./cmd/peer; ./peer keygen -o gossip.key")
 	for _, name := range hostNames {
 		host := lan.machines[name]
-		host.run(t, "sed -i '/^redis:/,$d' /etc/peer/peer.yaml; cat >>/etc/peer/peer.yaml <<'END'\n"+settings+"END")
-		host.run(t, "export REDISCLI_AUTH=$(cat /var/lib/peer/redis.key); kill %1; wait; nohup peer agent >peer.log 2>&1 &")
-		host.await(t, "peer health --ready")
+		host.run(t, `mount -t tmpfs none /var/log
+			mkdir -p /etc/peer/conf.d /etc/redis /var/lib/peer /var/log/redis
+			cp ../workstation/peer /usr/local/bin/
+			cp -p ../workstation/gossip.key /var/lib/peer/
+			primary=10.0.0.1 password=secret
+			export REDISCLI_AUTH=$password
+			(umask 077; echo $password | tee /var/lib/peer/{redis,sentinel}.key)
+			echo 'data_dir: /var/lib/peer' >/etc/peer/peer.yaml`)
+		for _, file := range files {
+			host.run(t, "cat >"+file)
+		}
+		host.run(t, `redis-server /etc/redis/redis.conf --daemonize yes
+			redis-server /etc/redis/sentinel.conf --sentinel --daemonize yes
+			peer agent >peer.log 2>&1 &`)
+	}
+	for _, name := range hostNames {
+		lan.machines[name].await(t, "peer health --ready")
 	}
 	awaitReplicas(t, lan.machines["host-a"])
 	lan.machines["host-b"].await(t, "peer status && peer doctor")
@@ -119,7 +126,7 @@ func followSentinelRecipe(t *testing.T, lan *lan) {
 // awaitReplicas waits until the primary on host has two replicas, which all Sentinels know.
 func awaitReplicas(t *testing.T, host *machine) {
 	t.Helper()
-	host.await(t, `[ "$(redis-cli -p 6380 INFO replication | grep -c state=online)" = 2 ]`)
+	host.await(t, `[ "$(redis-cli INFO replication | grep -c state=online)" = 2 ]`)
 	for _, name := range hostNames {
 		host.await(t, "redis-cli -h "+name+" -p 26379 INFO sentinel | grep -q 'status=ok.*slaves=2,sentinels=3'")
 	}

@@ -75,29 +75,23 @@ func machinesOf(script string) []string {
 	}
 }
 
-// TestIntroDocsRun runs each code block in the README and the manual's first page once, exactly as
-// written. It uses three fresh hosts and a workstation that has only the source code. With -v it
-// prints the transcript.
+// TestIntroDocsRun runs each code block in the README once, exactly as written. It uses three fresh
+// hosts and a workstation that has only the source code. With -v it prints the transcript. The
+// manual's first page needs systemd, so .ci/scenario-hosts runs that.
 func TestIntroDocsRun(t *testing.T) {
 	slow.Test(t)
-	for name, page := range map[string]string{"README": "README.md", "start": "cmd/peer/manual/start.md"} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			inNamespaces(t, func(lan *lan) {
-				var output strings.Builder
-				for _, s := range steps(t, page) {
-					output.WriteString(follow(t, lan, s))
-				}
-				checkBasicJob(t, lan)
-				if name == "README" {
-					checkClientPrograms(t, output.String())
-					checkGoProgram(t, lan, readText(t, "cmd/peer/examples/embedded/main.go"))
-				} else {
-					checkPasswordChange(t, lan)
-				}
-			})
+	t.Run("README", func(t *testing.T) {
+		t.Parallel()
+		inNamespaces(t, func(lan *lan) {
+			var output strings.Builder
+			for _, s := range steps(t, "README.md") {
+				output.WriteString(follow(t, lan, s))
+			}
+			checkBasicJob(t, lan)
+			checkClientPrograms(t, output.String())
+			checkGoProgram(t, lan, readText(t, "cmd/peer/examples/embedded/main.go"))
 		})
-	}
+	})
 }
 
 // follow runs one step and waits for it to take effect, as a reader would. It returns the output.
@@ -155,7 +149,7 @@ func awaitMembers(t *testing.T, lan *lan) {
 	}
 }
 
-// checkBasicJob checks the result of following either page: a static binary, and three healthy
+// checkBasicJob checks the result of following the README: a static binary, and three healthy
 // hosts that each pick every member, take a lock, and persist their state.
 func checkBasicJob(t *testing.T, lan *lan) {
 	t.Helper()
@@ -175,30 +169,6 @@ func checkBasicJob(t *testing.T, lan *lan) {
 		}
 		host.run(t, "peer status")
 		host.run(t, "peer tags -o json | jq -e .kept")
-	}
-}
-
-// checkPasswordChange follows redis.md on the Redis of start.md. After each step, it restarts Redis
-// with the command that start.md gives for a reboot.
-func checkPasswordChange(t *testing.T, lan *lan) {
-	t.Helper()
-	changes := regexp.MustCompile(`(?m)^    redis-cli .*ACL SETUSER.*`).FindAllString(readText(t, "cmd/peer/manual/redis.md"), -1)
-	boot := regexp.MustCompile("`@reboot (.*)`").FindStringSubmatch(readText(t, "cmd/peer/manual/start.md"))
-	if len(changes) != 2 || boot == nil {
-		t.Fatalf("found the password steps %q and the @reboot line %q, want two steps and one line", changes, boot)
-	}
-	host := lan.machines["host-a"]
-	old := strings.TrimSpace(host.run(t, "cat /var/lib/peer/redis.key"))
-	for i, password := range []string{old, "NEW"} {
-		cli := "redis-cli -p 6380 -a " + password
-		host.run(t, strings.NewReplacer("redis-cli", cli, "OLD", old).Replace(changes[i]))
-		host.run(t, "echo NEW >/var/lib/peer/redis.key")
-		host.run(t, cli+" SHUTDOWN")
-		host.run(t, boot[1])
-		host.await(t, "peer lock --redis redis://host-a:6380 check -- true")
-	}
-	if got := host.run(t, "redis-cli -p 6380 AUTH "+old); !strings.Contains(got, "WRONGPASS") {
-		t.Errorf("AUTH with the old password = %q, want WRONGPASS", got)
 	}
 }
 
