@@ -66,7 +66,7 @@ var importRules = []struct {
 		func(e importEdge) bool {
 			for _, dir := range []string{"cluster", "selector", "lockclient"} {
 				if e.inDir(dir) {
-					return e.imports(module) && !e.importsOwn(dir, "internal/advisory", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/rideout", "internal/scanning", "internal/secret", "internal/segment", "internal/sandbox", "internal/warning") && !(e.inTestFile() && e.importsOwn("testcluster"))
+					return e.imports(module) && !e.importsOwn(dir, "internal/advisory", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/retry", "internal/rideout", "internal/scanning", "internal/secret", "internal/segment", "internal/sandbox", "internal/warning") && !(e.inTestFile() && e.importsOwn("testcluster"))
 				}
 			}
 			return false
@@ -82,10 +82,10 @@ var importRules = []struct {
 	},
 	{
 		"lockclient's layers apart",
-		"backend knows no lock, and lease and script know neither go-redis nor each other: lockclient joins them",
+		"backend knows no lock, and only fills in the plain values of failover; failover, lease and script know neither go-redis nor each other: lockclient joins them",
 		func(e importEdge) bool {
 			return e.inDir("lockclient/internal") && !e.inTestFile() && !e.importsStdlib() &&
-				!(e.inDir("lockclient/internal/backend") && (e.imports("github.com/redis/go-redis") || e.importsOwn("lockclient/internal/task", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/secret"))) &&
+				!(e.inDir("lockclient/internal/backend") && (e.imports("github.com/redis/go-redis") || e.importsOwn("lockclient/internal/failover", "lockclient/internal/task", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/secret"))) &&
 				!e.imports("golang.org/x/sys")
 		},
 	},
