@@ -62,6 +62,17 @@ func warningSections(t *testing.T) string {
 	return b.String()
 }
 
+// The next test reads only lockclient's list, so a cause that the backend alone declares would reach the
+// doctor undocumented.
+func TestEveryCauseOfTheBackendIsExported(t *testing.T) {
+	exported := findLines(t, "../../../lockclient/errors.go", `\tCause\w+ +Cause = "([^"]+)".*`)
+	for _, cause := range findLines(t, "../../../lockclient/internal/backend/errors.go", `\tCause\w+ += "([^"]+)".*`) {
+		if !slices.Contains(exported, cause) {
+			t.Errorf("the backend's cause %q has no constant in lockclient/errors.go: see CONTRIBUTING.md", cause)
+		}
+	}
+}
+
 // A code that does not come from a constant is a string literal, or is derived from a Redis error.
 func TestEveryWarningCodeIsInTheManual(t *testing.T) {
 	var codes []string
