@@ -1,4 +1,4 @@
-// Package retry provides the exponential backoff that all retry loops use.
+// Package retry provides exponential backoff for retry loops, and a sleep that ends with its context.
 package retry
 
 import (

@@ -12,9 +12,10 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// maxConcurrentWaits bounds the connections to a server that WAIT commands block. Its sum with
-// maxUrgentBatches and maxFullBatches must not exceed 10, the default size of go-redis's pipeline
-// pool.
+// maxConcurrentWaits bounds the connections to a server that Replicate blocks with WAIT, and likewise
+// those of DoConfirmed. Its sum with maxUrgentBatches and maxFullBatches must not exceed 10, the default
+// size of go-redis's pipeline pool. A client that uses both kinds of WAIT can need 13, so a user-supplied
+// client then needs a larger pool, or a batch may have to wait for a connection.
 const maxConcurrentWaits = 3
 
 // A waitQueue gathers the callers of Replicate, so that one WAIT command of Redis, which waits for

@@ -221,7 +221,7 @@ func nameRefusedCommand(err error, source string) {
 	case e.text == refusedInScript:
 		e.text = "it refuses the command " + command + " inside a script"
 		if command == "INFO" {
-			e.Fix = "turn off " + naming.Choose("Config.QuietAfterStart", "redis.quiet_after_start") + ", the only setting that needs that command"
+			e.Fix = "turn off " + naming.Choose("Config.QuietAfterStart", "redis.quiet_after_start") + ", which needs that command"
 		}
 	case e.text == unnamedRight:
 		e.text = describeMissingRight("command '" + command + "'")
