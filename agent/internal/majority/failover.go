@@ -24,7 +24,9 @@ func FailoverWarning(f lockclient.Forecast) (api.Warning, bool) {
 // Redundancy reports whether locks would survive the loss of one host, given the warnings about a Redis
 // that works, and its forecast. known is false if nothing shows the answer, as with one server.
 func Redundancy(warnings []api.Warning, f lockclient.Forecast) (redundant, known bool) {
-	lacksSpare := func(w api.Warning) bool { return w.Code == warning.RedisNoFailover || w.Code == warning.RedisReplication }
+	lacksSpare := func(w api.Warning) bool {
+		return w.Code == warning.RedisNoFailover || w.Code == warning.RedisReplication
+	}
 	if slices.ContainsFunc(warnings, lacksSpare) {
 		return false, true
 	}
