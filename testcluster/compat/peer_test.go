@@ -98,7 +98,7 @@ type agent struct {
 func (p peer) start(t *testing.T, dir, name, ip string, flags ...string) *agent {
 	t.Helper()
 	a := &agent{
-		t: t, gossip: ip + ":" + testenv.FreePort(), socket: filepath.Join(testenv.ShortDir(t), "peer.sock"),
+		t: t, gossip: gossipAddr(dir, ip), socket: filepath.Join(testenv.ShortDir(t), "peer.sock"),
 		tcp: "127.0.0.1:" + testenv.FreePort(), consul: "127.0.0.1:" + testenv.FreePort(), dns: "127.0.0.1:" + testenv.FreePort(),
 	}
 	a.env = []string{"PEER_HTTP_ADDR=unix://" + a.socket}
@@ -109,6 +109,18 @@ func (p peer) start(t *testing.T, dir, name, ip string, flags ...string) *agent 
 	}, flags...)...)
 	a.await("GET /livez")
 	return a
+}
+
+// gossipAddr returns a free address that the agent in dir does not remember. At the address of a
+// stored member, the agent would take that member's place.
+func gossipAddr(dir, ip string) string {
+	members, _ := os.ReadFile(filepath.Join(dir, "data", "members.json")) // a new agent has none
+	for {
+		addr := ip + ":" + testenv.FreePort()
+		if !strings.Contains(string(members), addr) {
+			return addr
+		}
+	}
 }
 
 // runShards makes the agent's host own both shards of the mail service until the test ends. It
