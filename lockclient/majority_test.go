@@ -50,12 +50,15 @@ func (p *fakePrimary) waitCount() (n int) {
 }
 
 func (p *fakePrimary) info() string {
-	info := fmt.Sprintf("master_replid:%040x\r\nmaster_repl_offset:%d\r\nsync_full:%d\r\n", p.id, p.offset+1, p.fullSyncs)
-	info += strings.Repeat(fmt.Sprintf("slave0:ip=::1,port=1,state=online,offset=%d,lag=0\r\n", p.offset+1), p.replicas)
-	for _, replica := range p.listed {
-		info += "slave1:ip=::1," + replica + "\r\n"
+	var info strings.Builder
+	fmt.Fprintf(&info, "master_replid:%040x\r\nmaster_repl_offset:%d\r\nsync_full:%d\r\n", p.id, p.offset+1, p.fullSyncs)
+	for range p.replicas {
+		fmt.Fprintf(&info, "slave0:ip=::1,port=1,state=online,offset=%d,lag=0\r\n", p.offset+1)
 	}
-	return info
+	for _, replica := range p.listed {
+		fmt.Fprintf(&info, "slave1:ip=::1,%s\r\n", replica)
+	}
+	return info.String()
 }
 
 func (p *fakePrimary) answer(c *server.Peer, cmd string, args ...string) bool {

@@ -180,12 +180,12 @@ func TestReloadNginxScriptEditsOnlyTheRejectedUpstream(t *testing.T) {
 			if err := errors.Join(os.Mkdir(filepath.Join(dir, "tcp"), 0o700), os.Symlink("tcp", filepath.Join(dir, "link"))); err != nil {
 				t.Fatal(err)
 			}
-			includes := ""
+			var includes strings.Builder
 			for name := range strings.FieldsSeq(tt.stream) {
 				putFile(t, dir, name, "upstream "+name+" { keepalive_timeout 50ms; server 127.0.0.1:9; }")
-				includes += "include " + name + "; "
+				includes.WriteString("include " + name + "; ")
 			}
-			putFile(t, dir, "nginx.conf", loadStreamModule(nginx)+"pid nginx.pid; error_log stderr; events {} stream { "+includes+"}")
+			putFile(t, dir, "nginx.conf", loadStreamModule(nginx)+"pid nginx.pid; error_log stderr; events {} stream { "+includes.String()+"}")
 			command := fmt.Sprintf(`%s -e stderr -p "$PWD" -c nginx.conf "$@"`, nginx)
 			if tt.container {
 				command = `out=$(` + command + ` 2>&1); status=$?; echo "$out" | sed "s|$PWD|$PWD/container|" >&2; exit $status`
