@@ -130,7 +130,10 @@ func endsGrace(m *cluster.Member, old *Endpoint) bool {
 	moved := old.Service.Addr == "" && m.Addr.Addr() != old.Member.Addr.Addr()
 	_, leads := election.CandidateOf(&old.Member, &old.Service) // a drain of its host does not stop a leader
 	drained := m.Draining && !leads
-	if drained || moved {
+	// An agent's last record may arrive after the news that it has left.
+	stillListed := slices.ContainsFunc(m.Services, func(s cluster.Service) bool { return s.Key() == old.Service.Key() })
+	withdrawn := m.Instance == old.Member.Instance && !stillListed
+	if drained || moved || withdrawn {
 		return true
 	}
 	for _, service := range m.Services {

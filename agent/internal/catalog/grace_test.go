@@ -95,6 +95,8 @@ func TestInstanceOfStoppedAgentIsLastResortDuringGracePeriod(t *testing.T) {
 		"lead stop 5s":                         none,
 		"lead drain-host stop":                 grace,
 		"lead stop start lead":                 live,
+		"lead stop resign":                     none,
+		"stop deregister":                      none,
 		"lead resign+stop":                     none,
 		"unreachable":                          none,
 		"silent crash":                         none,
