@@ -54,7 +54,10 @@ func (b *Backend) Survey(ctx context.Context) failover.Survey {
 		defer rdb.Close()
 		return s.ask(ctx, rdb, answer)
 	})
-	out.Primary = s.term().addr
+	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
+	defer cancel()
+	primary, _ := s.findPrimary(ctx) // a new client may not have chosen one yet
+	out.Primary = primary.addr
 	return out
 }
 

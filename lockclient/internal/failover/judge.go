@@ -29,6 +29,9 @@ type judge struct {
 
 // Judge returns the Verdict on s.
 func Judge(s Survey) Verdict {
+	if s.Primary == "" {
+		return Verdict{}
+	}
 	j := newJudge(s)
 	v := Verdict{Conflict: j.conflict()}
 	candidates := j.candidates()

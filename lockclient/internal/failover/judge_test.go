@@ -205,7 +205,8 @@ func TestJudgeReportsConflictsAndWhatItCannotCheck(t *testing.T) {
 			s.Addr = strings.Replace(s.Addr, "10.0.0.1", "host-a", 1)
 			s.IPs = map[string]string{"host-a": "10.0.0.1"}
 		}), "", "list every Sentinel"},
-		"an older ACL": {trio().each(func(s *Sentinel) { s.Replicas = nil }), "", "+sentinel|replicas"},
+		"no primary is known yet": {trio().with(func(s *Survey) { s.Primary = "" }), "", ""},
+		"an older ACL":            {trio().each(func(s *Sentinel) { s.Replicas = nil }), "", "+sentinel|replicas"},
 	} {
 		v := Judge(tt.site.Survey)
 		for _, field := range [][2]string{{v.Conflict, tt.conflict}, {strings.Join(v.Notes, ""), tt.note}} {

@@ -24,7 +24,7 @@ import (
 // A Survey is what one client has learned. Each address has the form HOST:PORT.
 type Survey struct {
 	Name      string // under which the Sentinels monitor the primary
-	Primary   string // the server that the client uses
+	Primary   string // the server that the client uses; empty if it has found none
 	Sentinels []Sentinel
 
 	Servers   int // the client's MajorityOf
