@@ -276,7 +276,13 @@ func (s *site) compare(want truth) {
 	s.says("page", page, `"name":"no run"`, want.overdue && !strings.Contains(want.job, "running"))
 	s.says("page", page, "is drained", want.drained)
 	s.says("page", page, `"process":"finished;`, want.finished)
-	s.says("page", page, fmt.Sprintf(`"total":"%d elections?"`, doc.Elections.Known), true)
+	onPage := doc.Elections.Known // the page also lists those that have lost all their candidates
+	for _, p := range doc.Expected.Problems {
+		if p.Problem == api.RunNoCandidates {
+			onPage++
+		}
+	}
+	s.says("page", page, fmt.Sprintf(`"total":"%d elections?"`, onPage), true)
 	if doc.Locks.Backend.Up {
 		locks, err := client.Locks(s.Context())
 		s.must(err)
