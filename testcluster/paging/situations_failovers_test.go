@@ -86,6 +86,7 @@ var failovers = []situation{
 		name: "one replica lost", majority: true,
 		before: (*site).elect,
 		then:   func(s *site) { s.replication.SetReplicas(1) },
+		alerts: []alert{fires(16*minute, "warning PeerRedisNotRedundant cluster=east")},
 		tiles:  staysGreen,
 	},
 	{
