@@ -87,10 +87,7 @@ func (c *Client) withdraw(r *request) <-chan struct{} {
 	if !mayBeGranted || c.majority.replicas() == 0 {
 		return c.store.withdrawRequest(&r.Request, 0)
 	}
-	return c.store.withdrawConfirmed(&r.Request, 0, func(ctx context.Context) error {
-		_, err := c.confirmTerm(ctx)
-		return err
-	})
+	return c.store.withdrawConfirmed(&r.Request, 0, c.terms.confirmOrAwaitNews)
 }
 
 // acquireError wraps the error of a failed acquisition, and adds the name of the operation.

@@ -96,6 +96,7 @@ func (c *Client) open() (err error) {
 	c.majority = majority(c.cfg.MajorityOf)
 	c.terms.c = c
 	c.terms.wake = make(chan struct{}, 1)
+	c.terms.news = make(chan struct{})
 	c.store.Start()
 	if c.majority > 0 {
 		c.store.tasks.Go(c.terms.run)

@@ -2,11 +2,15 @@ package lockclient_test
 
 import (
 	"errors"
+	"fmt"
+	"strconv"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // Full syncs begin before a grant, or during its WAIT. The grant counts only if enough replicas have
@@ -72,31 +76,66 @@ func TestTermContinuesOnlyIfEnoughReplicasNeededNoFullSync(t *testing.T) {
 
 // The replicas lag, so a grant is withdrawn. The next primary has that grant, but not its withdrawal.
 func TestUnconfirmedGrantIsWithdrawnFromTheNextPrimary(t *testing.T) {
+	for _, replicas := range []int{0, 1} {
+		t.Run(fmt.Sprintf("%d replicas", replicas), func(t *testing.T) {
+			withPrimary(t, func(t *testing.T, w locktest.Env, p *fakePrimary) {
+				const key = "peer:{job}"
+				c := w.Client("a", majorityOf(3), func(cfg *lockclient.Config) { cfg.TTL = time.Minute })
+				setTerm(w, 3, -time.Hour)
+				bystander := locktest.Hold(t, c, "other")
+				p.setReplicas(0)
+				replicated := make(chan string, 1)
+				time.AfterFunc(500*time.Millisecond, func() { replicated <- w.Admin().Get(t.Context(), key).Val() })
+				if _, err := c.TryAcquire(t.Context(), "job"); !errors.Is(err, lockclient.ErrNotReplicated) {
+					t.Fatalf("TryAcquire = %v, want ErrNotReplicated", err)
+				}
+				grant := <-replicated
+				if grant == "" {
+					t.Fatal("Redis had no grant during the WAIT")
+				}
+				time.Sleep(5 * time.Second)
+				w.Admin().Set(t.Context(), key, grant, time.Minute)
+				p.promote()
+				p.setReplicas(replicas)
+				time.Sleep(3 * time.Second)
+				if left := w.Admin().Get(t.Context(), key).Val(); left != "" {
+					t.Errorf("the next primary still has the grant %q", left)
+				}
+				p.setReplicas(1)
+				if _, err := c.TryAcquire(t.Context(), "job"); causeOf(err) != lockclient.CauseNewPrimary {
+					t.Errorf("TryAcquire at the next primary = %v, want a free lock that is paused", err)
+				}
+				if err := bystander.Renew(t.Context()); err != nil {
+					t.Errorf("Renew of another lock = %v, want nil", err)
+				}
+			})
+		})
+	}
+}
+
+func TestWithdrawalsWaitInSilenceForAMajority(t *testing.T) {
 	withPrimary(t, func(t *testing.T, w locktest.Env, p *fakePrimary) {
-		const key = "peer:{job}"
-		c := w.Client("a", majorityOf(3), func(cfg *lockclient.Config) { cfg.TTL = time.Minute })
-		setTerm(w, 3, -time.Hour)
-		bystander := locktest.Hold(t, c, "other")
+		c := w.Client("a", majorityOf(3))
 		p.setReplicas(0)
-		replicated := make(chan string, 1)
-		time.AfterFunc(500*time.Millisecond, func() { replicated <- w.Admin().Get(t.Context(), key).Val() })
-		if _, err := c.TryAcquire(t.Context(), "job"); !errors.Is(err, lockclient.ErrNotReplicated) {
-			t.Fatalf("TryAcquire = %v, want ErrNotReplicated", err)
+		commandsInTenSeconds := func() int {
+			time.Sleep(5 * time.Second)
+			server := w.Redis.(*testredis.Simulated).Mini()
+			before := server.CommandCount()
+			time.Sleep(10 * time.Second)
+			return server.CommandCount() - before
 		}
-		grant := <-replicated
-		if grant == "" {
-			t.Fatal("Redis had no grant during the WAIT")
+		idle := commandsInTenSeconds()
+		var requests sync.WaitGroup
+		for i := range 50 {
+			requests.Go(func() {
+				if _, err := c.TryAcquire(t.Context(), strconv.Itoa(i)); !errors.Is(err, lockclient.ErrNotReplicated) {
+					t.Errorf("TryAcquire = %v, want ErrNotReplicated", err)
+				}
+			})
 		}
-		time.Sleep(5 * time.Second)
-		w.Admin().Set(t.Context(), key, grant, time.Minute)
-		p.promote()
-		p.setReplicas(1)
-		time.Sleep(2 * time.Second)
-		if _, err := c.TryAcquire(t.Context(), "job"); causeOf(err) != lockclient.CauseNewPrimary {
-			t.Errorf("TryAcquire at the next primary = %v, want a free lock that is paused", err)
-		}
-		if err := bystander.Renew(t.Context()); err != nil {
-			t.Errorf("Renew of another lock = %v, want nil", err)
+		requests.Wait()
+		if got := commandsInTenSeconds(); got > 2*idle {
+			t.Errorf("Redis ran %d commands after 50 failed requests, want about %d, as before them", got, idle)
 		}
 	})
 }

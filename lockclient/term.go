@@ -114,7 +114,8 @@ type termWatcher struct {
 
 	mu      sync.Mutex
 	term    Term
-	problem error // no majority, or a refusal of the commands that the rules need
+	problem error         // no majority, or a refusal of the commands that the rules need
+	news    chan struct{} // closed and replaced by announce
 }
 
 // checkSoon ends the pause between two checks.
@@ -130,6 +131,31 @@ func (w *termWatcher) doubtMajority() { w.doubted.Store(true) }
 
 func (w *termWatcher) recordConfirmation() { w.confirmed.Store(true) }
 
+// confirmOrAwaitNews fails unless a majority confirms a write. If the primary lacks one, it returns only
+// when another attempt is worthwhile, because thousands of failed requests may be waiting to withdraw.
+func (w *termWatcher) confirmOrAwaitNews(ctx context.Context) error {
+	w.mu.Lock()
+	news := w.news
+	w.mu.Unlock()
+	_, err := w.c.confirmTerm(ctx)
+	if errors.Is(err, ErrNotReplicated) {
+		select {
+		case <-news:
+		case <-ctx.Done():
+		case <-w.c.store.lifetime.Done():
+		}
+	}
+	return err
+}
+
+// announce reports a check that has found a majority, another primary or none.
+func (w *termWatcher) announce() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	close(w.news)
+	w.news = make(chan struct{})
+}
+
 // state returns the term, and why a lock with the client's own time to live cannot be granted, or nil.
 func (w *termWatcher) state() (Term, error) {
 	w.mu.Lock()
@@ -144,7 +170,7 @@ func (w *termWatcher) state() (Term, error) {
 // run checks the term until the client closes.
 func (w *termWatcher) run() {
 	ctx := w.c.store.lifetime
-	var logged script.Term
+	var logged, previous script.Term
 	mustWrite := true // the first check also tests the permission for WAIT
 	watchesLag := w.c.cfg.OnForecast != nil && w.c.majority.replicas() > 0
 	lastConfirmed := time.Now()
@@ -159,6 +185,10 @@ func (w *termWatcher) run() {
 		if w.confirmed.Swap(false) {
 			lastConfirmed = time.Now()
 		}
+		if err == nil || term.ID != previous.ID {
+			w.announce()
+		}
+		previous = term
 		mustWrite = err != nil
 		pause = termCheckInterval
 		unsettled := err != nil || term.Began == 0
