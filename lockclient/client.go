@@ -30,9 +30,9 @@ const (
 //
 // A Client runs these goroutines: one that pings Redis, one that calls OnEvent if that is set, one
 // that periodically resolves host names, one that follows the primary if there are Sentinels, one
-// each for Config.MajorityOf and Config.OnForecast, two for each subscription (from the first waiter on), and short-lived ones:
-// for each batch of commands, for renewals, for the heartbeats of waiters, and to withdraw abandoned
-// requests. Close waits for all of them.
+// each for Config.MajorityOf and Config.OnForecast, two for each subscription (from the first waiter
+// on), and short-lived ones: for each batch of commands, for renewals, for the heartbeats of waiters,
+// and to withdraw abandoned requests. Close waits for all of them.
 type Client struct {
 	cfg  Config
 	id   string        // "node/instance"; the prefix of this client's request IDs
