@@ -45,16 +45,17 @@ func life(l *lab) error {
 		return err
 	}
 	for i := range l.job.Rounds {
-		for _, step := range []func(*lab, []*agent) ([]*agent, error){
-			killOne, stopOne,
-			func(l *lab, agents []*agent) ([]*agent, error) { return agents, joinAndLeave(l, agents, 10+i) },
-		} {
-			if agents, err = step(l, agents); err != nil {
-				return err
-			}
-			if err := l.settle(agents); err != nil {
-				return err
-			}
+		if agents, err = killOne(l, agents); err != nil {
+			return err
+		}
+		if err := l.settle(agents); err != nil {
+			return err
+		}
+		if err := joinAndLeave(l, agents, 10+i); err != nil {
+			return err
+		}
+		if err := l.settle(agents); err != nil {
+			return err
 		}
 	}
 	return nil
@@ -98,16 +99,25 @@ func (l *lab) revive(agents, killed []*agent) ([]*agent, time.Time, error) {
 	return agents, from, nil
 }
 
-// stopOne stops an agent until nobody hands it out, and lets it go on.
-func stopOne(l *lab, agents []*agent) ([]*agent, error) {
-	v := victims(agents, 1)[0]
-	at := time.Now()
-	v.signal(syscall.SIGSTOP)
-	l.reached("stop", l.until(at, detectLimit, without(agents, v), noneAlive(v)), detectLimit)
-	at = time.Now()
-	v.signal(syscall.SIGCONT)
-	l.reached("cont", l.until(at, detectLimit, agents, allAlive(agents...)), detectLimit)
-	return agents, nil
+// stops stops an agent until nobody hands it out, and lets it go on. Each round takes another agent,
+// because flap damping would delay the return of one that has failed before.
+func stops(l *lab) error {
+	agents, err := l.whole(10, false)
+	if err != nil {
+		return err
+	}
+	for _, v := range victims(agents, l.job.Rounds) {
+		at := time.Now()
+		v.signal(syscall.SIGSTOP)
+		l.reached("stop", l.until(at, detectLimit, without(agents, v), noneAlive(v)), detectLimit)
+		at = time.Now()
+		v.signal(syscall.SIGCONT)
+		l.reached("cont", l.until(at, detectLimit, agents, allAlive(agents...)), detectLimit)
+		if err := l.settle(agents); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // joinAndLeave has one more agent join, and leave.

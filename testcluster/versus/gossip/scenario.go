@@ -34,7 +34,8 @@ func init() {
 		{name: "broken", run: broken, perRun: 1, extra: true, limit: 5 * time.Minute}, // see -broken
 		{name: "mass", run: mass, perRun: 1, extra: true, limit: 5 * massLimit},       // see -mass
 		{name: "start", rows: []string{"start"}, run: starts, perRun: 10, limit: time.Minute},
-		{name: "life", rows: []string{"kill-first", "kill", "stop", "cont", "restart", "join", "leave", "exit"}, run: life, perRun: 5, limit: 8 * time.Minute},
+		{name: "life", rows: []string{"kill-first", "kill", "restart", "join", "leave", "exit"}, run: life, perRun: 5, limit: 8 * time.Minute},
+		{name: "stops", rows: []string{"stop", "cont"}, run: stops, perRun: 5, limit: 8 * time.Minute},
 		{name: "crowd", rows: []string{"kill30"}, run: crowd, perRun: 3, limit: 6 * time.Minute},
 		{name: "three", rows: []string{"kill3"}, run: three, perRun: 3, limit: 5 * time.Minute},
 		{name: "pauses", rows: []string{"pause1.5", "pause3", "pause4.5"}, run: pauses, perRun: 2, limit: 6 * time.Minute},
