@@ -4,20 +4,12 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/go-redsync/redsync/v4"
-	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
-	"github.com/redis/go-redis/v9"
-
-	"github.com/peerhq/peer/lockclient"
 )
 
 // The table of costs has two rows. For a free lock, one goroutine acquires and releases it, and the
@@ -30,45 +22,38 @@ const (
 	throughputTime = 2 * time.Second
 )
 
-// A library acquires and releases a free lock with pair.
 type library struct {
 	name string
-	pair func(key string) error
+	pair pair
 }
 
 func compareCosts(ctx context.Context, rounds int) (err error) {
 	s := newSite()
 	defer func() { err = errors.Join(err, s.close()) }()
-	s.startReplicated()
-	independent := s.startIndependent()
-	consulURL := s.consulURL(s.startConsul()) // asking the leader spares Consul a hop
+	inMemory := s.startReplicated(redisPort, "")
+	onDisk := s.startReplicated(6381, "--appendonly yes --appendfsync always")
+	libraries := []library{
+		{"ours, `majority_of: 0`", s.peerPair(inMemory, 0)},
+		{"ours, `majority_of: 3`", s.peerPair(inMemory, hostCount)},
+		{"redsync on three servers", redsyncPair(s.startIndependent())},
+		{"ours, `majority_of: 3`, with `appendfsync always`", s.peerPair(onDisk, hostCount)},
+		// Asking the Raft leader spares these two a hop.
+		{"etcd on three servers", s.etcdPair(s.startEtcd())},
+		{"Consul on three servers", s.consulPair(s.startConsul())},
+	}
 	if s.err != nil {
 		return nil // close reports it
 	}
-	var libraries []library
-	for _, servers := range []int{0, hostCount} {
-		client, err := lockclient.Start(lockclient.Config{URL: "redis://" + s.ip(0), MajorityOf: servers})
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		libraries = append(libraries, library{fmt.Sprintf("ours, `majority_of: %d`", servers), peerPair(ctx, client)})
-	}
-	consul, err := consulPair(consulURL)
-	if err != nil {
-		return err
-	}
-	libraries = append(libraries, library{"redsync on three servers", redsyncPair(ctx, independent)}, library{"Consul on three servers", consul})
 
 	latencies := make([][]int64, len(libraries))
 	rates := make([][]int64, len(libraries))
 	for range rounds {
-		medians, err := measureFreeLock(libraries)
+		medians, err := measureFreeLock(ctx, libraries)
 		if err != nil {
 			return err
 		}
 		for i, l := range libraries {
-			rate, err := measureThroughput(l)
+			rate, err := measureThroughput(ctx, l)
 			if err != nil {
 				return fmt.Errorf("%s: %w", l.name, err)
 			}
@@ -84,58 +69,14 @@ func compareCosts(ctx context.Context, rounds int) (err error) {
 	return nil
 }
 
-func peerPair(ctx context.Context, client *lockclient.Client) func(string) error {
-	return func(key string) error {
-		l, err := client.Acquire(ctx, key) // the first call waits for the new primary
-		if err != nil {
-			return err
-		}
-		return l.Release(ctx)
-	}
-}
-
-func redsyncPair(ctx context.Context, addrs []string) func(string) error {
-	pool := func(i int) *redis.Client { return redis.NewClient(&redis.Options{Addr: addrs[i]}) }
-	locks := redsync.New(goredis.NewPool(pool(0)), goredis.NewPool(pool(1)), goredis.NewPool(pool(2)))
-	return func(key string) error {
-		mutex := locks.NewMutex(key)
-		if err := mutex.LockContext(ctx); err != nil {
-			return err
-		}
-		_, err := mutex.UnlockContext(ctx)
-		return err
-	}
-}
-
-// consulPair uses one session for all locks, which leaves two writes for each.
-func consulPair(url string) (func(string) error, error) {
-	reply, err := callConsul(http.MethodPut, url+"/session/create", `{"TTL": "1h"}`)
-	if err != nil {
-		return nil, err
-	}
-	var session struct{ ID string }
-	if err := json.Unmarshal([]byte(reply), &session); err != nil {
-		return nil, err
-	}
-	return func(key string) error {
-		for _, operation := range []string{"acquire", "release"} {
-			reply, err := callConsul(http.MethodPut, fmt.Sprintf("%s/kv/%s?%s=%s", url, key, operation, session.ID), "")
-			if err != nil || reply != "true" {
-				return errors.Join(err, fmt.Errorf("%s %s: got %q", operation, key, reply))
-			}
-		}
-		return nil
-	}, nil
-}
-
 // measureFreeLock returns the median time of a pair for each library.
-func measureFreeLock(libraries []library) (medians []time.Duration, err error) {
+func measureFreeLock(ctx context.Context, libraries []library) (medians []time.Duration, err error) {
 	times := make([][]time.Duration, len(libraries))
 	for range batches {
 		for i, l := range libraries {
 			for range batchSize {
 				began := time.Now()
-				if err := l.pair("free"); err != nil {
+				if err := l.pair(ctx, "free"); err != nil {
 					return nil, fmt.Errorf("%s: %w", l.name, err)
 				}
 				times[i] = append(times[i], time.Since(began))
@@ -150,7 +91,7 @@ func measureFreeLock(libraries []library) (medians []time.Duration, err error) {
 }
 
 // measureThroughput returns the pairs per second.
-func measureThroughput(l library) (int64, error) {
+func measureThroughput(ctx context.Context, l library) (int64, error) {
 	var pairs atomic.Int64
 	var wg sync.WaitGroup
 	errs := make([]error, goroutines)
@@ -159,7 +100,7 @@ func measureThroughput(l library) (int64, error) {
 		wg.Go(func() {
 			key := fmt.Sprint("lock", i)
 			for errs[i] == nil && time.Since(began) < throughputTime {
-				errs[i] = l.pair(key)
+				errs[i] = l.pair(ctx, key)
 				pairs.Add(1)
 			}
 		})

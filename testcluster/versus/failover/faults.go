@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -14,35 +15,53 @@ import (
 )
 
 // In the table of faults, each of three hosts runs a server and a candidate. The fault hits the host
-// that has both the leader's command and the primary, or Consul's Raft leader. The time to live is 15
-// seconds, which `consul lock` cannot change. The products run at the same time on separate sites.
+// that has both the leader's command and the primary or the Raft leader. The products run at the same
+// time on separate sites.
 const (
-	renewInterval = 5 * time.Second
+	ttl           = 15 * time.Second // `consul lock` cannot change it
+	renewInterval = ttl / 3
+	// requestTimeout limits each request for a free lock. They overlap, so one that hangs delays no other.
+	requestTimeout = time.Second
 	// maxOverlap ends a trial in which the old command keeps running beside the new one.
 	maxOverlap = time.Minute
 	// worker appends the time to a file for as long as it runs.
 	worker = `sh -c 'while date +%s.%N >>beats; do sleep 0.1; done'`
 )
 
-// A product starts its servers. It returns the host to fail, and the script of a candidate.
+// A product starts its servers.
 type product struct {
 	name  string
-	start func(*site) (victim int, candidate string)
+	start func(*site) setUp
+}
+
+type setUp struct {
+	victim    int    // the host to fail
+	candidate string // a script
+	client    pair   // does not depend on the victim
 }
 
 var products = []product{
 	{"`peer elect`", peerElect(0)},
 	{"`peer elect` with `majority_of: 3`", peerElect(hostCount)},
-	{"`consul lock`", func(s *site) (int, string) {
-		// It exits after an error, so the loop stands in for a supervisor.
-		return s.startConsul(), "while :; do consul lock -shell=false job " + worker + "; sleep 1; done"
+	{"etcd's `concurrency.Mutex`", func(s *site) setUp {
+		leader := s.startEtcd()
+		return setUp{leader, supervised("/proc/1/exe -lead " + worker), s.etcdPair((leader + 1) % hostCount)}
+	}},
+	{"`consul lock`", func(s *site) setUp {
+		leader := s.startConsul()
+		return setUp{leader, supervised("consul lock -shell=false job " + worker), s.consulPair((leader + 1) % hostCount)}
 	}},
 }
 
-func peerElect(majorityOf int) func(*site) (int, string) {
-	return func(s *site) (int, string) {
-		s.startReplicated()
-		return 0, fmt.Sprintf("PEER_REDIS_MAJORITY_OF=%d exec peer elect --redis %s --restart job -- %s", majorityOf, s.startSentinels(), worker)
+// supervised restarts a candidate that exits after an error.
+func supervised(command string) string { return "while :; do " + command + "; sleep 1; done" }
+
+func peerElect(majorityOf int) func(*site) setUp {
+	return func(s *site) setUp {
+		s.startReplicated(redisPort, "")
+		url := s.startSentinels()
+		candidate := fmt.Sprintf("PEER_REDIS_MAJORITY_OF=%d exec peer elect --redis %s --restart job -- %s", majorityOf, url, worker)
+		return setUp{0, candidate, s.peerPair(url, majorityOf)}
 	}
 }
 
@@ -51,10 +70,11 @@ type outcome struct {
 	takeover float64 // from the fault until the next command starts
 	overlap  float64 // both commands run
 	pause    float64 // neither runs
+	freeLock float64 // from the fault until a lock that nobody holds is granted
 }
 
 func compareFaults(rounds int) error {
-	fmt.Println("| fault | | next leader starts, s | overlap, s | pause, s |\n|---|---|---|---|---|")
+	fmt.Println("| fault | | next leader starts, s | overlap, s | pause, s | a free lock is granted, s |\n|---|---|---|---|---|---|")
 	for _, fault := range []string{"cut cable", "power loss"} {
 		rows := make([]string, len(products))
 		errs := make([]error, len(products))
@@ -77,6 +97,7 @@ func faultRow(p product, fault string, rounds int) (string, error) {
 	takeovers := make([]float64, rounds)
 	overlaps := make([]float64, rounds)
 	pauses := make([]float64, rounds)
+	freeLocks := make([]float64, rounds)
 	errs := make([]error, rounds)
 	var wg sync.WaitGroup
 	for i := range rounds {
@@ -87,23 +108,27 @@ func faultRow(p product, fault string, rounds int) (string, error) {
 			takeovers[i] = o.takeover
 			overlaps[i] = o.overlap
 			pauses[i] = o.pause
+			freeLocks[i] = o.freeLock
 			errs[i] = s.close()
 		})
 	}
 	wg.Wait()
-	row := fmt.Sprintf("| %s | %s | %s | %s | %s |", fault, p.name, cell("%.1f", takeovers), cell("%.1f", overlaps), cell("%.1f", pauses))
+	row := fmt.Sprintf("| %s | %s | %s | %s | %s | %s |", fault, p.name,
+		cell("%.1f", takeovers), cell("%.1f", overlaps), cell("%.1f", pauses), cell("%.1f", freeLocks))
 	return row, errors.Join(errs...)
 }
 
 // measureFault causes the fault when the first candidate has led for leadTime.
 func (s *site) measureFault(p product, fault string, leadTime time.Duration) outcome {
-	victim, candidate := p.start(s)
+	up := p.start(s)
+	victim, candidate := up.victim, up.candidate
 	others := []int{(victim + 1) % hostCount, (victim + 2) % hostCount}
 	s.start(victim, candidate)
 	s.await("the first leader", func() bool { return s.beats(victim) != nil })
 	for _, host := range others {
 		s.start(host, candidate)
 	}
+	s.do(func() error { return up.client(context.Background(), "before") })
 	time.Sleep(leadTime)
 	s.cutCable(victim)
 	began := unixSeconds()
@@ -111,6 +136,7 @@ func (s *site) measureFault(p product, fault string, leadTime time.Duration) out
 		s.kill(victim)
 	}
 
+	granted := s.awaitFreeLock(up.client)
 	var next []float64
 	s.await("the next leader", func() bool {
 		next = append(s.beats(others[0]), s.beats(others[1])...)
@@ -126,7 +152,41 @@ func (s *site) measureFault(p product, fault string, leadTime time.Duration) out
 	if s.err != nil {
 		return outcome{}
 	}
-	return outcome{takeover: next[0] - began, overlap: min(max(oldEnd-next[0], 0), maxOverlap.Seconds()), pause: max(next[0]-oldEnd, 0)}
+	return outcome{
+		takeover: next[0] - began,
+		overlap:  min(max(oldEnd-next[0], 0), maxOverlap.Seconds()),
+		pause:    max(next[0]-oldEnd, 0),
+		freeLock: granted - began,
+	}
+}
+
+// awaitFreeLock returns the time at which client first gets a lock.
+func (s *site) awaitFreeLock(client pair) (granted float64) {
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	first := make(chan float64, 1)
+	count := 0
+	s.await("a free lock", func() bool {
+		count++
+		key := fmt.Sprint("free", count)
+		requests.Go(func() {
+			ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
+			defer cancel()
+			if client(ctx, key) == nil {
+				select {
+				case first <- unixSeconds():
+				default:
+				}
+			}
+		})
+		select {
+		case granted = <-first:
+			return true
+		default:
+			return false
+		}
+	})
+	return granted
 }
 
 // beats returns the times at which a host's command has run.

@@ -7,6 +7,7 @@
 //
 // cost.go and faults.go describe the two tables. The command runs in network and PID namespaces of its
 // own, so it needs root, ip and unshare. peer, redis-server, redis-cli and consul must be on the PATH.
+// It builds etcd itself.
 package main
 
 import (
@@ -24,7 +25,11 @@ import (
 func main() {
 	rounds := flag.Int("n", 3, "rounds; a cell is their median")
 	only := flag.String("only", "", "print only this `table`: cost or faults")
+	lead := flag.Bool("lead", false, "for internal use: be an etcd candidate that runs the arguments")
 	flag.Parse()
+	if *lead {
+		log.Fatal(leadWithEtcd(flag.Args()))
+	}
 	if *rounds < 1 || !slices.Contains([]string{"", "cost", "faults"}, *only) {
 		log.Fatal("want -n of at least 1, and -only cost or -only faults")
 	}
@@ -34,6 +39,9 @@ func main() {
 		}
 	}
 	if os.Getpid() != 1 {
+		if err := buildEtcd(); err != nil {
+			log.Fatal(err)
+		}
 		log.Fatal(enterNamespaces())
 	}
 	err := shell("mount -t tmpfs none /run; ip link set lo up")

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"net/http"
@@ -12,22 +13,29 @@ import (
 // redisServer starts a Redis that keeps its data only in memory.
 const redisServer = `exec redis-server --protected-mode no --save "" --repl-diskless-sync-delay 0`
 
-// startReplicated starts a primary on host 0 and its replicas on the others, at port 6379.
-func (s *site) startReplicated() {
-	s.start(0, redisServer)
+// redisPort is the port of the servers that the Sentinels monitor.
+const redisPort = 6379
+
+// startReplicated starts a primary on host 0 and its replicas on the others, with further options. It
+// returns the primary's URL.
+func (s *site) startReplicated(port int, options string) (url string) {
+	server := fmt.Sprintf("mkdir %[1]d; %[2]s --dir %[1]d --port %[1]d %[3]s", port, redisServer, options)
+	s.start(0, server)
 	for host := 1; host < hostCount; host++ {
-		s.start(host, redisServer+" --replicaof "+s.ip(0)+" 6379")
+		s.start(host, fmt.Sprintf("%s --replicaof %s %d", server, s.ip(0), port))
 	}
-	s.awaitScript(fmt.Sprintf(`[ "$(redis-cli -h %s INFO replication | grep -c state=online)" = 2 ]`, s.ip(0)))
+	url = fmt.Sprintf("redis://%s:%d", s.ip(0), port)
+	s.awaitScript(fmt.Sprintf(`[ "$(redis-cli -u %s INFO replication | grep -c state=online)" = 2 ]`, url))
+	return url
 }
 
 // startSentinels starts a Sentinel on each host, with the timeouts of the manual's recipe. It returns
 // peer's URL for them.
 func (s *site) startSentinels() (url string) {
 	config := fmt.Sprintf(`protected-mode no
-		sentinel monitor main %s 6379 2
+		sentinel monitor main %s %d 2
 		sentinel down-after-milliseconds main 5000
-		sentinel failover-timeout main 10000`, s.ip(0))
+		sentinel failover-timeout main 10000`, s.ip(0), redisPort)
 	var hosts []string
 	for host := range hostCount {
 		s.start(host, "echo '"+config+"' >sentinel.conf; exec redis-server sentinel.conf --sentinel")
@@ -60,7 +68,7 @@ func (s *site) startConsul() (leader int) {
 		s.awaitScript("consul lock -http-addr " + s.ip(host) + ":8500 ready true")
 	}
 	s.await("Consul's leader", func() bool {
-		address, _ := callConsul(http.MethodGet, s.consulURL(0)+"/status/leader", "")
+		address, _ := callConsul(context.Background(), http.MethodGet, s.consulURL(0)+"/status/leader", "")
 		for leader = range hostCount {
 			if strings.Contains(address, s.ip(leader)+":") {
 				return true
@@ -77,8 +85,8 @@ func (s *site) consulURL(host int) string { return "http://" + s.ip(host) + ":85
 var consulClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: goroutines}}
 
 // callConsul sends a request to Consul's HTTP API, and returns the body of the response.
-func callConsul(method, url, body string) (string, error) {
-	req, err := http.NewRequest(method, url, strings.NewReader(body))
+func callConsul(ctx context.Context, method, url, body string) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
 	if err != nil {
 		return "", err
 	}

@@ -5,6 +5,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,9 +25,10 @@ const (
 // A site is three hosts on a bridge of their own. Each host is a network namespace and a directory.
 // This process can reach them all. After its first error, a site's methods do nothing.
 type site struct {
-	id  int
-	dir string
-	err error
+	id      int
+	dir     string
+	clients []io.Closer
+	err     error
 }
 
 var lastSiteID atomic.Int32
@@ -49,12 +51,15 @@ func (s *site) name(host int) string { return fmt.Sprintf("s%dh%d", s.id, host) 
 
 func (s *site) ip(host int) string { return fmt.Sprintf("10.%d.0.%d", s.id, host+1) }
 
-// run runs a script outside the hosts.
-func (s *site) run(script string) {
+// do calls step, and keeps its error.
+func (s *site) do(step func() error) {
 	if s.err == nil {
-		s.err = shell(script)
+		s.err = step()
 	}
 }
+
+// run runs a script outside the hosts.
+func (s *site) run(script string) { s.do(func() error { return shell(script) }) }
 
 // start starts a script in the directory of a host.
 func (s *site) start(host int, script string) {
@@ -91,6 +96,9 @@ func (s *site) kill(host int) { _ = shell("kill -9 $(ip netns pids " + s.name(ho
 
 // close kills all processes, and returns the first error. It then keeps the hosts' logs.
 func (s *site) close() error {
+	for _, client := range s.clients {
+		_ = client.Close() // its server may be gone
+	}
 	for host := range hostCount {
 		s.kill(host)
 	}

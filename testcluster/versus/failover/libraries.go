@@ -1,0 +1,73 @@
+//go:build linux
+
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/go-redsync/redsync/v4"
+	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
+	"github.com/redis/go-redis/v9"
+
+	"github.com/peerhq/peer/lockclient"
+)
+
+// A pair acquires and releases a free lock. It must not be called after an error of its site.
+type pair func(ctx context.Context, key string) error
+
+func (s *site) peerPair(url string, majorityOf int) pair {
+	var client *lockclient.Client
+	s.do(func() (err error) {
+		client, err = lockclient.Start(lockclient.Config{URL: url, TTL: ttl, MajorityOf: majorityOf})
+		if err == nil {
+			s.clients = append(s.clients, client)
+		}
+		return err
+	})
+	return func(ctx context.Context, key string) error {
+		l, err := client.Acquire(ctx, key) // the first call waits for the new primary
+		if err != nil {
+			return err
+		}
+		return l.Release(ctx)
+	}
+}
+
+func redsyncPair(addrs []string) pair {
+	pool := func(i int) *redis.Client { return redis.NewClient(&redis.Options{Addr: addrs[i]}) }
+	locks := redsync.New(goredis.NewPool(pool(0)), goredis.NewPool(pool(1)), goredis.NewPool(pool(2)))
+	return func(ctx context.Context, key string) error {
+		mutex := locks.NewMutex(key)
+		if err := mutex.LockContext(ctx); err != nil {
+			return err
+		}
+		_, err := mutex.UnlockContext(ctx)
+		return err
+	}
+}
+
+// consulPair uses one session for all locks, which leaves two writes for each.
+func (s *site) consulPair(host int) pair {
+	url := s.consulURL(host)
+	var session struct{ ID string }
+	s.do(func() error {
+		reply, err := callConsul(context.Background(), http.MethodPut, url+"/session/create", `{"TTL": "1h"}`)
+		if err != nil {
+			return err
+		}
+		return json.Unmarshal([]byte(reply), &session)
+	})
+	return func(ctx context.Context, key string) error {
+		for _, operation := range []string{"acquire", "release"} {
+			reply, err := callConsul(ctx, http.MethodPut, fmt.Sprintf("%s/kv/%s?%s=%s", url, key, operation, session.ID), "")
+			if err != nil || reply != "true" {
+				return errors.Join(err, fmt.Errorf("%s %s: got %q", operation, key, reply))
+			}
+		}
+		return nil
+	}
+}
