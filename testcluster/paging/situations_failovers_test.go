@@ -13,6 +13,7 @@ const (
 	// sentinelFailover is Sentinel's default timeout, and a few seconds for its election.
 	sentinelFailover = 35 * time.Second
 	jobTTL           = 5 * minute // the default of `peer job`
+	slowReboot       = 10 * minute
 )
 
 // leaderLostLock is true of any outage that outlasts the leader's time to live. It is only a warning.
@@ -83,6 +84,11 @@ var failovers = []situation{
 		},
 	},
 	{
+		name: "old primary never returns", majority: true,
+		then:   func(s *site) { s.losePrimary(7 * time.Second) },
+		alerts: []alert{fires(16*minute, "warning PeerRedisNotRedundant cluster=east")},
+	},
+	{
 		name: "one replica lost", majority: true,
 		before: (*site).elect,
 		then:   func(s *site) { s.replication.SetReplicas(1) },
@@ -117,8 +123,14 @@ var failovers = []situation{
 	},
 }
 
-// failOver makes the primary vanish, and a replica take over after the outage.
+// failOver is losePrimary, but the old primary returns as a replica after a slow reboot.
 func (s *site) failOver(outage time.Duration) {
+	s.losePrimary(outage)
+	time.AfterFunc(slowReboot, func() { s.replication.SetReplicas(2) })
+}
+
+// losePrimary makes the primary vanish, and a replica take over after the outage.
+func (s *site) losePrimary(outage time.Duration) {
 	s.redis.Stall()
 	s.Sleep(outage)
 	s.replication.Promote()
