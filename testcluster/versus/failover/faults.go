@@ -121,12 +121,12 @@ func faultRow(p product, fault string, rounds int) (string, error) {
 // measureFault causes the fault when the first candidate has led for leadTime.
 func (s *site) measureFault(p product, fault string, leadTime time.Duration) outcome {
 	up := p.start(s)
-	victim, candidate := up.victim, up.candidate
+	victim := up.victim
 	others := []int{(victim + 1) % hostCount, (victim + 2) % hostCount}
-	s.start(victim, candidate)
+	s.start(victim, up.candidate)
 	s.await("the first leader", func() bool { return s.beats(victim) != nil })
 	for _, host := range others {
-		s.start(host, candidate)
+		s.start(host, up.candidate)
 	}
 	s.do(func() error { return up.client(context.Background(), "before") })
 	time.Sleep(leadTime)
