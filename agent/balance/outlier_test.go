@@ -14,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/selector"
 	"github.com/peerhq/peer/testcluster"
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testenv"
@@ -55,22 +56,50 @@ func withBusyWeb(w *testcluster.World, f func(*busyWeb)) {
 		}
 	}
 	for _, n := range b.nodes {
-		tr := balance.NewTransport(start(w.TB, balance.Config{Service: "web", Client: n.Client()}, nil))
-		tr.OwnBudget()
-		tr.Base = &http.Transport{DialContext: n.Dial}
-		tr.TryTimeout = 500 * time.Millisecond
-		running.Go(func() {
-			for ; ctx.Err() == nil; time.Sleep(20 * time.Millisecond) {
-				running.Go(func() {
-					if resp, err := tr.RoundTrip(request("GET", nil).WithContext(ctx)); err == nil {
-						resp.Body.Close()
-					}
-				})
-			}
-		})
+		tr := b.newTransport(n)
+		running.Go(func() { sendRequests(ctx, tr) })
 	}
 	w.Sleep(2 * time.Second)
 	f(b)
+}
+
+// maxRequestsPerHost limits a host's requests in flight; one hung instance holds five of them.
+// Without a limit, a machine that falls behind never catches up. Requests to every instance then
+// time out, so none of them is an outlier.
+const maxRequestsPerHost = 10
+
+// newTransport returns the transport through which n calls web.
+func (b *busyWeb) newTransport(n *testcluster.Node) *balance.Transport {
+	cfg := balance.Config{Service: "web", Client: n.Client()}
+	if b.Name != "virtual" {
+		// An ejection needs ten failures within two seconds. With cooldowns, six callers see that many
+		// only as the fault begins, and a busy machine can stall for just that long. The virtual run
+		// keeps the default.
+		cfg.Tune = func(c *selector.Config[*balance.Peer]) { c.Cooldown = -1 }
+	}
+	tr := balance.NewTransport(start(b.TB, cfg, nil))
+	tr.OwnBudget()
+	tr.Base = &http.Transport{DialContext: n.Dial, MaxIdleConnsPerHost: maxRequestsPerHost}
+	tr.TryTimeout = 500 * time.Millisecond
+	return tr
+}
+
+// sendRequests sends up to 50 requests per second until ctx is done.
+func sendRequests(ctx context.Context, tr *balance.Transport) {
+	var requests sync.WaitGroup
+	defer requests.Wait()
+	inFlight := make(chan struct{}, maxRequestsPerHost)
+	for ctx.Err() == nil {
+		inFlight <- struct{}{}
+		requests.Go(func() {
+			resp, err := tr.RoundTrip(request("GET", nil).WithContext(ctx))
+			if err == nil {
+				resp.Body.Close()
+			}
+			<-inFlight
+		})
+		time.Sleep(20 * time.Millisecond)
+	}
 }
 
 func (b *busyWeb) setHandlers(h http.HandlerFunc) {
