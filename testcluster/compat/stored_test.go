@@ -51,7 +51,8 @@ func recordDataDir(t *testing.T, p peer, release string) {
 	recordVersion2(t, a, dir)
 	recordVersion3(a)
 	recordReservedID(a)
-	awaitRotationFile(t, dir)
+	awaitInFile(t, dir, "rotation.json", "service_tag=v1") // since v0.9.0
+	awaitInFile(t, dir, "local-rotation.json", `"web"`)    // since v0.15.0
 	a.ask(`PATCH /v1/tags {"set":{"rack":"r2","role":"db"},"unset":["old"]}`)
 	a.ask(`PUT /v1/drain {"draining":true,"reason":"new kernel"}`)
 	p.must(t, a.env, "keyring", "rotate")
@@ -123,14 +124,14 @@ func recordReservedID(a *agent) {
 	}
 }
 
-// awaitRotationFile waits until an agent (v0.9.0 or later) has stored that web is in rotation. The
-// file matters only for seconds after a start, so the tests of agent/internal/recent read it.
-func awaitRotationFile(t *testing.T, dir string) {
+// awaitInFile waits until an agent has stored text in a file that says what is in rotation. Those
+// files matter only for seconds after a start, so the tests of agent/internal/recent read them.
+func awaitInFile(t *testing.T, dir, name, text string) {
 	if !eventually(func() bool {
-		rotation, _ := os.ReadFile(filepath.Join(dir, "data", "rotation.json"))
-		return strings.Contains(string(rotation), "service_tag=v1")
+		stored, _ := os.ReadFile(filepath.Join(dir, "data", name))
+		return strings.Contains(string(stored), text)
 	}) {
-		t.Fatal("rotation.json lacks the tags of web")
+		t.Fatalf("%s lacks %s", name, text)
 	}
 }
 
@@ -181,9 +182,13 @@ const heldLock = "a{b}%/é c"
 
 // A redisDump is a snapshot of the data in Redis.
 type redisDump struct {
-	Time          time.Time
-	ReplicationID string `json:",omitempty"` // only in the dump of recordTerm
-	Commands      [][]string
+	Time     time.Time
+	Commands [][]string
+
+	// Only the dump of recordTerm has these fields of INFO. That of v0.14.0 has only the first.
+	ReplicationID string `json:",omitempty"`
+	RunID         string `json:",omitempty"`
+	FullSyncs     string `json:",omitempty"`
 }
 
 // recordRedis saves the Redis keys for a held lock with two waiters, a lock kept by --at-least, a

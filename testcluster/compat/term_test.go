@@ -19,24 +19,28 @@ const (
 	majorityConfig = "redis: {majority_of: 3}"
 	majorityDir    = "majority" // in a release's testdata, since v0.14.0
 	termKey        = "peer:term"
+	notesKey       = termKey + ":notes" // since v0.15.0
 )
 
-// recordTerm saves the key in which an agent with redis.majority_of records the current primary.
+// recordTerm saves the keys in which an agent with redis.majority_of records the current primary.
 func recordTerm(t *testing.T, p peer, release string) {
 	addr := testredis.StartReplicated(t).Addr()
 	p.start(t, p.agentDir(t, majorityConfig), "a", storedIP, "--redis", "redis://"+addr)
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
 	defer rdb.Close()
-	if !eventually(func() bool { return rdb.Get(t.Context(), termKey).Val() != "" }) {
-		t.Fatalf("the agent has not written %s", termKey)
+	if !eventually(func() bool { return rdb.Get(t.Context(), notesKey).Val() != "" }) {
+		t.Fatalf("the agent has not written %s", notesKey)
 	}
 	dump := dumpRedis(t, addr)
-	dump.ReplicationID = rdb.InfoMap(t.Context(), "replication").Item("Replication", "master_replid")
+	info := rdb.InfoMap(t.Context())
+	dump.ReplicationID = info.Item("Replication", "master_replid")
+	dump.RunID = info.Item("Server", "run_id")
+	dump.FullSyncs = info.Item("Stats", "sync_full")
 	dump.write(t, filepath.Join(release, majorityDir))
 }
 
 // addTerm adds how an agent reads the release's term, and what it writes after a failover. Releases
-// share the key, so one that wrote another format would pause the locks of the others.
+// share the keys, so one that wrote another format would pause the locks of the others.
 func (f facts) addTerm(t *testing.T, p peer, release string) {
 	dir := filepath.Join(release, majorityDir)
 	if _, err := os.Stat(dir); err != nil {
@@ -46,7 +50,7 @@ func (f facts) addTerm(t *testing.T, p peer, release string) {
 	for situation, id := range map[string]string{"on the same primary": dump.ReplicationID, "after a failover": strings.Repeat("f", 40)} {
 		// The stored term is a minute old, so it pauses only the locks with a longer time to live.
 		primary := dump.restore(t, time.Minute)
-		actAsPrimary(primary, id)
+		dump.actAsPrimary(primary, id)
 		a := p.start(t, p.agentDir(t, majorityConfig), "a", storedIP, "--redis", "redis://"+primary.Addr())
 		a.await("GET /v1/locks")
 		for _, request := range []string{`short {"wait_ms":0,"ttl_ms":30000}`, `long {"wait_ms":0,"ttl_ms":300000}`} {
@@ -57,16 +61,22 @@ func (f facts) addTerm(t *testing.T, p peer, release string) {
 		}
 		term, _ := primary.Get(termKey) // a missing key shows up as a lost fact
 		f.add("term "+situation, term)
+		if dump.RunID != "" {
+			notes, _ := primary.Get(notesKey)
+			f.add("notes on the term "+situation, notes)
+		}
 		a.kill()
 	}
 }
 
-// actAsPrimary makes m report the replication id, and two replicas that confirm every write.
-func actAsPrimary(m *miniredis.Miniredis, id string) {
+// actAsPrimary makes m pose as the server of d, with this replication id and two replicas that confirm
+// every write.
+func (d redisDump) actAsPrimary(m *miniredis.Miniredis, id string) {
 	m.Server().SetPreHook(func(c *server.Peer, command string, _ ...string) (answered bool) {
 		switch command {
 		case "INFO":
 			c.WriteBulk("role:master\r\nconnected_slaves:2\r\nmaster_replid:" + id + "\r\n" +
+				"run_id:" + d.RunID + "\r\nsync_full:" + d.FullSyncs + "\r\n" +
 				"slave0:ip=192.0.2.1,port=6379,state=online,offset=1,lag=0\r\n" +
 				"slave1:ip=192.0.2.2,port=6379,state=online,offset=1,lag=0\r\n")
 		case "WAIT":

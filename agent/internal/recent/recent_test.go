@@ -191,3 +191,21 @@ func TestFilesOfReleasesAreRead(t *testing.T) {
 		}
 	})
 }
+
+func TestLocalRotationFilesOfReleasesAreRead(t *testing.T) {
+	paths, _ := filepath.Glob("../../../testcluster/compat/testdata/*/agent/data/local-rotation.json")
+	if len(paths) == 0 {
+		t.Fatal("found no release's local-rotation.json")
+	}
+	synctest.Test(t, func(t *testing.T) { // so that a slow disk causes no timeout
+		for _, path := range paths {
+			tracker := recent.Open(recent.Config{DataDir: filepath.Dir(path), Logger: hclog.NewNullLogger()})
+			// Without the file, every instance of web would count as having been in rotation.
+			for id, want := range map[string]bool{"web": true, "web-3": false} {
+				if got := tracker.WasInRotation(cluster.Service{Name: "web", ID: id}); got != want {
+					t.Errorf("%s: WasInRotation(%s) = %v, want %v", path, id, got, want)
+				}
+			}
+		}
+	})
+}
