@@ -1,15 +1,17 @@
 -- acquireterm.lua is acquire.lua for a primary that waits out its predecessor: it grants a lock
 -- only if the term (see readterm.lua) is at least as old as the lock's time to live.
 --
--- KEYS  6 the record of the term; the others are as in acquire.lua
+-- KEYS  6 the record of the term   7 the request's tombstone; the others are as in acquire.lua
 -- ARGV  5 the quiet period of uptime.lua, or 0   7 number of servers; the others are as in acquire.lua
--- Returns "unrecorded id" if the term has no record. The script has then written, so that a WAIT
+-- Returns "withdrawn" if leave.lua has overtaken this call. Nobody waits for that reply.
+--         "unrecorded id" if the term has no record. The script has then written, so that a WAIT
 --         can confirm that id for term.lua.
 --         "paused left" if the term is too young, with the time left in ms.
 --         What acquire.lua returns otherwise, and also if others hold the lock, so that a job is
 --         skipped at once and a waiter can join the queue. A grant has one more field: the count of
 --         full syncs that the term's notes cover, or -1 without notes. The client compares it with
 --         the server's count after its WAIT, because a sync can finish during the WAIT.
+if redis.call('EXISTS', KEYS[7]) == 1 then return 'withdrawn' end
 if ARGV[5] ~= '0' then
 --#include uptime.lua
 end

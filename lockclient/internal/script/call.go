@@ -109,7 +109,7 @@ func (r *Request) acquireCall(ticket uint64, repeated bool, n Notify, minUptime 
 	b = append(append(b, ' '), n.mode()...)
 	b = append(append(b, ' '), n.Channel...)
 	if r.Servers > 0 {
-		keys := append(r.Keys.all[:], TermKey(r.Keys.prefix))
+		keys := append(r.Keys.all[:], TermKey(r.Keys.prefix), r.tombstoneKey())
 		return acquireTerm.call(&r.Keys, keys, r.ID, r.TTL.Milliseconds(), r.Meta, string(b), minUptime.Milliseconds(), r.HandedOver, r.Servers)
 	}
 	script := acquire
@@ -126,7 +126,7 @@ func (r *Request) acquireCall(ticket uint64, repeated bool, n Notify, minUptime 
 // Release returns the call that ends the hold. value is the stored value of a shared hold. An
 // exclusive hold stays until atLeast after its grant. See DecodeOutcome.
 func (r *Request) Release(value string, atLeast time.Duration) Call {
-	if atLeast > 0 || r.Limit != Exclusive {
+	if atLeast > 0 || r.Limit != Exclusive || r.needsTombstone() {
 		return r.Leave(value, atLeast)
 	}
 	return release.call(&r.Keys, r.Keys.all[:], r.ID)
@@ -138,8 +138,23 @@ const NoSharedHold = "-"
 // Leave is like Release, but also removes the request from the queue. value may be empty if it is
 // unknown.
 func (r *Request) Leave(value string, atLeast time.Duration) Call {
+	if r.needsTombstone() {
+		keys := append(r.Keys.all[:], r.tombstoneKey())
+		return leave.call(&r.Keys, keys, r.ID, value, atLeast.Milliseconds(), tombstoneLifetime.Milliseconds())
+	}
 	return leave.call(&r.Keys, r.Keys.all[:], r.ID, value, atLeast.Milliseconds())
 }
+
+// tombstoneLifetime outlasts a delayed acquisition. Linux retransmits the data of a closed socket for
+// about 100 s, and a hung Redis may take another minute to read it.
+const tombstoneLifetime = 3 * time.Minute
+
+// needsTombstone reports whether an acquisition of r may reach Redis after r has ended. An acquisition
+// that waits for replicas does not share its connection with the withdrawal, so nothing keeps the two in
+// order.
+func (r *Request) needsTombstone() bool { return r.Unanswered && r.Servers > 0 }
+
+func (r *Request) tombstoneKey() string { return r.Keys.prefix + "withdrawn:" + r.ID }
 
 // Renew returns the call that extends the hold to a whole time to live. The call names only the key
 // of the hold, because a Redis Cluster that is migrating a slot refuses a script if some of its

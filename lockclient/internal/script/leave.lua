@@ -3,12 +3,15 @@
 -- minimum duration, which keeps blocking the lock until that duration has passed.
 --
 -- KEYS  1 lock   2 fence counter   3 queue   4 waiter records   5 shared holds
+--       6 optional: the tombstone of a request that may still arrive, see acquireterm.lua
 -- ARGV  1 request id   2 stored value of its shared hold, or empty if that is unknown
 --       3 minimum duration of an exclusive hold in ms, counted from its grant, or 0
+--       4 with a tombstone: its lifetime in ms
 -- Returns 1 if the request held the lock, 0 if the lock has no holder, -1 if it has only others.
 local id = ARGV[1]
 local was_queued = redis.call('ZREM', KEYS[3], id) == 1
 redis.call('HDEL', KEYS[4], id)
+if KEYS[6] then redis.call('SET', KEYS[6], '', 'PX', ARGV[4]) end
 
 --#include fence.lua
 --#include sharedholds.lua

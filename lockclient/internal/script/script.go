@@ -10,8 +10,8 @@
 //	PREFIX{NAME}:w   the waiters: until when they are valid, and how to send them messages
 //	PREFIX{NAME}:h   the shared holds, sorted by their expiry
 //
-// Two more keys, PREFIXterm and PREFIXterm:notes, exist only under Config.MajorityOf of lockclient; see
-// readterm.lua and termnotes.lua.
+// Other keys exist only under Config.MajorityOf of lockclient: PREFIXterm (readterm.lua),
+// PREFIXterm:notes (termnotes.lua) and PREFIXwithdrawn:ID (acquireterm.lua).
 //
 // An ID identifies one attempt of one client, so a script may be sent again: a lost answer, a
 // broken connection or a flushed script cache leaves nothing behind and acquires nothing twice.
