@@ -148,7 +148,7 @@ func (c *Client) applyMajority(ctx context.Context, r *request, reply backend.Re
 // isReviewed reports whether the review of the term covers every replica that has confirmed a grant.
 func (m majority) isReviewed(grant script.Answer, reply backend.Result) bool {
 	if m.canBeReplaced() {
-		return grant.FullSyncs == reply.FullSyncs
+		return grant.FullSyncs == reply.FullSyncs || grant.FullSyncs == script.AnyFullSyncs
 	}
 	return grant.FullSyncs != script.NotReviewed
 }

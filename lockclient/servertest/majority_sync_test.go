@@ -93,6 +93,39 @@ func TestMajorityDoesNotPauseForResyncsThatLeaveAReplica(t *testing.T) {
 	})
 }
 
+// The third server drops its connection whenever a snapshot begins, as a replica with a full disk does.
+func TestMajorityOutlastsAReplicaThatNeverFinishesItsSync(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	for _, diskless := range []string{"no", "yes"} {
+		t.Run("diskless "+diskless, func(t *testing.T) {
+			t.Parallel()
+			d := startTrio(t)
+			a := d.hosts[0]
+			a.server.Do("CONFIG", "SET", "repl-diskless-sync", diskless)
+			client := a.localClient(connections[0], outlastingTTL)
+			a.skipPause()
+			held := holdEach(t, client)
+			d.hosts[2].server.Kill()
+			backUp(t, a.server)
+			backUp(t, a.server)
+			wantCause(t, "a free lock after two failed syncs", takeAndRelease(t, client), lockclient.CauseNewPrimary)
+
+			a.skipPause()
+			for round := range 3 {
+				backUp(t, a.server)
+				backUp(t, a.server)
+				if err := takeAndRelease(t, client); err != nil {
+					t.Fatalf("in round %d after the pause, a free lock got %v, want nil", round, err)
+				}
+			}
+			if err := held["lock"].Renew(t.Context()); err != nil {
+				t.Errorf("Renew of a lock from before the fault = %v, want nil", err)
+			}
+		})
+	}
+}
+
 // backUp asks for a snapshot as redis-cli --rdb does.
 func backUp(t *testing.T, s *locktest.Server) {
 	t.Helper()

@@ -44,6 +44,7 @@ type trioServer struct {
 	confirmed bool // a replica has confirmed a write of this term, so a client may record it
 	replaced  bool // since then, another primary has had a write confirmed
 	fullSyncs int8 // full syncs that no review has covered, at most 2
+	leased    bool // a heartbeat has been confirmed recently
 }
 
 // A trioReply grants or renews the lock, and has not reached its client yet.
@@ -70,6 +71,7 @@ type trioState struct {
 type trioBudget struct {
 	faults  int8 // promotions, restarts and flushes
 	returns int8 // of a replica to a replaced primary
+	retries int8 // full syncs that a failing replica begins and never finishes
 }
 
 // A trioFlaw is a deliberate departure from the rules or their conditions.
@@ -85,6 +87,8 @@ const (
 	flawNoReview           trioFlaw = "a term continues after any full sync"
 	flawSyncDuringWait     trioFlaw = "the full syncs are counted before the WAIT"
 	flawOldSnapshot        trioFlaw = "a replica returns to a replaced primary without a full sync"
+	flawQuickReturn        trioFlaw = "a replica returns to a replaced primary before its heartbeat has lapsed"
+	flawEarlyHeartbeat     trioFlaw = "a heartbeat is confirmed before the review"
 )
 
 // A trioScript is a script that a client runs on a primary.
@@ -158,7 +162,8 @@ type trioStep struct {
 
 // A trioSearch explores the model.
 type trioSearch struct {
-	flaw trioFlaw
+	flaw       trioFlaw
+	heartbeats bool
 
 	states    int
 	calls     map[trioCall]bool // all that were made
@@ -167,6 +172,7 @@ type trioSearch struct {
 	resumed   bool     // a promoted replica's grant was confirmed
 	continued bool     // a term has continued after a full sync
 	returned  bool     // a replaced primary's grant was confirmed
+	outlasted bool     // a grant's WAIT has outlasted a sync of a failing replica
 }
 
 func (m *trioSearch) steps() []trioStep {
@@ -179,6 +185,8 @@ func (m *trioSearch) steps() []trioStep {
 		add(func(s *trioState) bool { return s.promote(v) }, "promote %c", server)
 		add(func(s *trioState) bool { return m.restartEmpty(s, v) }, "restart %c", server)
 		add(func(s *trioState) bool { return m.review(s, v) }, "review at %c", server)
+		add(func(s *trioState) bool { return m.failSync(s, v) }, "%c fails a sync", server)
+		add(func(s *trioState) bool { return m.confirmHeartbeat(s, v) }, "%c confirms a heartbeat", server)
 		add(func(s *trioState) bool { return s.flush(v) }, "flush %c", server)
 		add(func(s *trioState) bool { return m.replicate(s, v) }, "%c catches up", server)
 		add(func(s *trioState) bool { return s.releaseOrphan(v) }, "release at %c", server)
@@ -267,7 +275,7 @@ func (m *trioSearch) replicate(s *trioState, v int8) bool {
 // grant. A renewal needs no such check: its client stops before a successor's pause is over.
 func (m *trioSearch) beginFullSync(s *trioState, v int8) {
 	server := &s.servers[v]
-	if server.termAge == noRecord || m.flaw == flawNoReview {
+	if server.termAge == noRecord || server.leased || m.flaw == flawNoReview {
 		return
 	}
 	server.fullSyncs = min(server.fullSyncs+1, 2)
@@ -277,6 +285,34 @@ func (m *trioSearch) beginFullSync(s *trioState, v int8) {
 			*reply = trioReply{}
 		}
 	}
+}
+
+// failSync makes the replica v begin a full sync, and drop it.
+func (m *trioSearch) failSync(s *trioState, v int8) bool {
+	from := s.servers[v].follows
+	s.budget.retries--
+	if from == isPrimary || s.budget.retries < 0 {
+		return false
+	}
+	m.beginFullSync(s, from)
+	for _, c := range s.clients {
+		m.outlasted = m.outlasted || c.reply.waitsAt == from+1 && c.reply.fence != 0 && s.servers[from].leased
+	}
+	return true
+}
+
+// confirmHeartbeat lets the replica v acknowledge a heartbeat of its primary. That needs a reviewed term.
+// Only a run with a failing replica has heartbeats, but there they may begin at any time.
+func (m *trioSearch) confirmHeartbeat(s *trioState, v int8) bool {
+	from := s.servers[v].follows
+	if from == isPrimary || !m.heartbeats {
+		return false
+	}
+	primary := &s.servers[from]
+	reviewed := primary.fullSyncs == 0 || m.flaw == flawEarlyHeartbeat
+	primary.leased = true
+	primary.fullSyncs = 0
+	return reviewed && primary.termAge != noRecord
 }
 
 // review ends the term of the server v unless it has more replicas than it has had full syncs.
@@ -399,6 +435,7 @@ func (s *trioState) flush(v int8) bool {
 	server.hold = trioHold{}
 	server.termAge = noRecord
 	server.fullSyncs = 0
+	server.leased = false
 	return server.follows == isPrimary && s.spendFault()
 }
 
@@ -412,6 +449,9 @@ func (m *trioSearch) follow(s *trioState, v, primary int8) bool {
 	if target.replaced {
 		s.budget.returns--
 	}
+	if target.replaced && m.flaw != flawQuickReturn { // two failovers take longer than a heartbeat lasts
+		s.servers[primary].leased = false
+	}
 	if target.replaced && m.flaw != flawOldSnapshot {
 		m.beginFullSync(s, primary)
 	}
@@ -421,7 +461,7 @@ func (m *trioSearch) follow(s *trioState, v, primary int8) bool {
 
 // searchTrio visits, breadth first, every state within budget. It stops at the first violation.
 func searchTrio(budget trioBudget, flaw trioFlaw) *trioSearch {
-	m := &trioSearch{flaw: flaw, calls: map[trioCall]bool{}}
+	m := &trioSearch{flaw: flaw, heartbeats: budget.retries > 0, calls: map[trioCall]bool{}}
 	type visit struct {
 		state        trioState
 		parent, step int32
@@ -481,6 +521,23 @@ func TestMajorityModelHoldsThroughLongerRuns(t *testing.T) {
 		t.Logf("with %+v: %v", budget, m)
 		if m.violation != "" {
 			t.Errorf("with %+v, the rules do not keep the promise: %v", budget, m)
+		}
+	}
+}
+
+func TestMajorityModelHoldsWithAReplicaThatKeepsSyncing(t *testing.T) {
+	slow.LargeSimulation(t)
+	budget := trioBudget{faults: 1, returns: 1, retries: 2}
+	m := searchTrio(budget, "")
+	t.Log(m)
+	if m.violation != "" || !m.outlasted {
+		t.Errorf("the search finds %v, and a grant outlasted a failed sync: %v; want no violation, and true", m, m.outlasted)
+	}
+	for _, flaw := range []trioFlaw{flawQuickReturn, flawEarlyHeartbeat} {
+		m := searchTrio(budget, flaw)
+		t.Logf("if %s: %v", flaw, m)
+		if m.violation != "two holders overlap" {
+			t.Errorf("if %s, the search finds %v; want two holders", flaw, m)
 		}
 	}
 }

@@ -10,7 +10,8 @@
 --         What acquire.lua returns otherwise, and also if others hold the lock, so that a job is
 --         skipped at once and a waiter can join the queue. A grant has one more field: the count of
 --         full syncs that the term's notes cover, or -1 without notes. The client compares it with
---         the server's count after its WAIT, because a sync can finish during the WAIT.
+--         the server's count after its WAIT, because a sync can finish during the WAIT. The field
+--         is -2 while a heartbeat makes that needless.
 if redis.call('EXISTS', KEYS[7]) == 1 then return 'withdrawn' end
 if ARGV[5] ~= '0' then
 --#include uptime.lua
@@ -42,7 +43,8 @@ if left and left <= 0 then
   local answer = acquire()
   if string.sub(answer, 1, 2) ~= '1 ' then return answer end
 --#include termnotes.lua
-  return string.format('%s %.0f', answer, notes and notes.covered or -1)
+--#include heartbeat.lua
+  return string.format('%s %.0f', answer, leased and -2 or notes and notes.covered or -1)
 end
 if held_by_others() then
   local answer = acquire()

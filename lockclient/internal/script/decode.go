@@ -22,12 +22,15 @@ type Answer struct {
 	Holder    string        // the value of one holder, see DecodeValue
 
 	// FullSyncs is set in a grant with Request.Servers. It is the server's count of full syncs up to
-	// which the term has been reviewed, or NotReviewed.
+	// which the term has been reviewed, or one of the constants below.
 	FullSyncs int64
 }
 
-// NotReviewed is the Answer.FullSyncs of a term without notes.
-const NotReviewed = -1
+// Special values of Answer.FullSyncs.
+const (
+	NotReviewed  = -1 // the term has no notes
+	AnyFullSyncs = -2 // a heartbeat shows that the primary has not been replaced, see heartbeat.lua
+)
 
 // A MinUptimeError is the reply to Acquire from a Redis that has run for less than the minimum
 // uptime. After a restart Redis may have forgotten locks that are still held.

@@ -11,7 +11,8 @@
 //	PREFIX{NAME}:h   the shared holds, sorted by their expiry
 //
 // Other keys exist only under Config.MajorityOf of lockclient: PREFIXterm (readterm.lua),
-// PREFIXterm:notes (termnotes.lua) and PREFIXwithdrawn:ID (acquireterm.lua).
+// PREFIXterm:notes (termnotes.lua), PREFIXterm:heartbeat (heartbeat.lua) and PREFIXwithdrawn:ID
+// (acquireterm.lua).
 //
 // An ID identifies one attempt of one client, so a script may be sent again: a lost answer, a
 // broken connection or a flushed script cache leaves nothing behind and acquires nothing twice.

@@ -34,7 +34,7 @@ type Term struct {
 	Began    int64         // time of the record, in Unix ms on Redis's clock; 0 if there is none
 	Age      time.Duration // time since Began
 	Replicas int           // replicas that respond
-	Reviewed bool          // the term has a record, and no full sync since then has put it in doubt
+	Reviewed bool          // the term has a record, and neither a review nor a heartbeat is due
 }
 
 // DecodeTerm parses the reply to ReadTerm. The error may be a *NoIDError.

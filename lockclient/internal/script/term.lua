@@ -6,11 +6,12 @@
 --         replication id under which a majority has confirmed a write, to record that term if it is
 --         still the current one
 -- Returns "id began age replicas reviewed", with times in ms. began and age are 0 without a record.
--- replicas is the number of replicas that respond. reviewed is 0 if the notes are missing, or if a full
--- sync has begun that they do not cover. No grant counts until a review has changed that.
+-- replicas is the number of replicas that respond. reviewed is 0 if a "write" is due: the notes are
+-- missing, a full sync has put the term in doubt, or it is time for the next heartbeat.
 local term_key, servers, action = KEYS[1], tonumber(ARGV[1]), ARGV[2]
 --#include readterm.lua
 --#include termnotes.lua
+--#include heartbeat.lua
 local function info_field(section, name)
   local text = redis.pcall('INFO', section)
   return type(text) == 'string' and string.match(text, name .. ':(%x+)')
@@ -64,10 +65,18 @@ if action == 'write' then
 elseif action == replid and not began then
   write_record(now)
 end
+local reviewed = began and notes and (must_stay == 0 or leased or syncs == notes.covered)
+if heartbeat and must_stay > 0 then
+  local is_due = now - heartbeat.sent >= 1000
+  if action ~= 'read' then
+    continue_heartbeat(reviewed, is_due)
+  elseif is_due then
+    reviewed = false
+  end
+end
 
 local replicas = 0
 for _, replica in ipairs(responding) do
   if replica.online then replicas = replicas + 1 end
 end
-local reviewed = began and notes and (must_stay == 0 or syncs == notes.covered)
 return string.format('%s %.0f %.0f %.0f %.0f', replid, began or 0, now - (began or now), replicas, reviewed and 1 or 0)
