@@ -42,7 +42,7 @@ func (a *Attempt) Acquire(ctx context.Context, sigs <-chan os.Signal) (locker.Ho
 		case <-ctx.Done():
 			interrupted = a.spec.acquireError(a.request.Name, context.Cause(ctx))
 		case s := <-sigs:
-			if handleIdleSignal(s) {
+			if isTerminating(s) {
 				interrupted = exit.BySignal(s)
 			}
 		}
@@ -65,7 +65,7 @@ func (a *Attempt) Acquire(ctx context.Context, sigs <-chan os.Signal) (locker.Ho
 
 // acquireOnce makes one request for the lock, and stores its minimum hold time.
 func (a *Attempt) acquireOnce(ctx context.Context, o locker.Observer) (locker.Hold, error) {
-	held, err := a.locks.Acquire(ctx, a.request, o)
+	held, err := a.waitInQueue(ctx, o)
 	if err != nil || a.spec.MinHold == 0 {
 		return held, err
 	}
@@ -74,6 +74,40 @@ func (a *Attempt) acquireOnce(ctx context.Context, o locker.Observer) (locker.Ho
 		return nil, err
 	}
 	return a.storeMinHold(ctx, held)
+}
+
+// waitInQueue waits for the lock. It leaves the queue while this process is suspended, and then joins
+// it again at the end. That time counts towards --wait. If none is left, it takes only a free lock.
+func (a *Attempt) waitInQueue(ctx context.Context, o locker.Observer) (locker.Hold, error) {
+	request := a.request
+	deadline := time.Now().Add(request.Wait)
+	for first := true; ; first = false {
+		wait, err := a.waits.enter(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if !first {
+			request.Wait = max(time.Until(deadline), 0)
+		}
+		held, err := a.locks.Acquire(wait, request, o)
+		if !errors.Is(context.Cause(wait), errSuspending) {
+			a.waits.leave(wait)
+			return held, err
+		}
+		a.withdraw(ctx, held, err)
+		a.waits.leave(wait)
+	}
+}
+
+// withdraw undoes a cancelled request, whose result was held and err.
+func (a *Attempt) withdraw(ctx context.Context, held locker.Hold, err error) {
+	var direct interface{ AwaitWithdrawal(context.Context) } // a lock client withdraws in the background
+	if err == nil {                                          // the lock was granted at the same time
+		_ = a.locks.Release(held)
+	} else if errors.As(err, &direct) {
+		direct.AwaitWithdrawal(ctx)
+	}
+	a.guards.Close() // a guard that was started in advance is tied to that request
 }
 
 // storeMinHold stores the minimum hold time (--at-least) of held in Redis. If that fails, or ctx

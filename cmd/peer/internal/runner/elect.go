@@ -44,7 +44,7 @@ func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectO
 		return err
 	}
 	defer retry.WaitAtMost(leaveQueueTimeout, lockers.Close)
-	locks := electionLocker{spec: spec, lockers: lockers, role: roleLeader, prefixer: prefixer, systemd: systemd}
+	locks := electionLocker{spec: spec, lockers: lockers, role: roleLeader, prefixer: prefixer, systemd: systemd, waits: &sigs.suspender.waits}
 	if o.Shards > 0 {
 		locks.role = roleShard
 		if locks.stdin, err = os.Open(os.DevNull); err != nil { // shards cannot share a standard input
@@ -101,7 +101,7 @@ func awaitOutput(p *prefixer, sigs *Signals) {
 		case <-written:
 			return
 		case s := <-sigs.exceptReloads:
-			if handleIdleSignal(s) {
+			if isTerminating(s) {
 				return
 			}
 		}

@@ -90,7 +90,9 @@ func (c *commandRunner) withCallbacks(ctl Control) Control {
 	started := ctl.OnStarted
 	ctl.OnStarted = func() {
 		c.everStarted.Store(true)
-		started()
+		if started != nil {
+			started()
+		}
 	}
 	ctl.Terminating = c.sigs.lastTerminating
 	ctl.IsTransient = c.isTransientStartError
@@ -125,12 +127,14 @@ func (c *commandRunner) run(ctx context.Context, term elector.Term) elector.Resu
 }
 
 func (c *commandRunner) runLeader(ctx context.Context, lock *electedLock, term elector.Term) elector.Result {
-	ctl := c.withCallbacks(c.sigs.ForegroundControl())
+	ctl, ended := c.sigs.ForegroundControl()
+	ctl = c.withCallbacks(ctl)
 	signals, stop := c.subscribe()
 	ctl.Signals = signals
 	ctl.OnRunning = term.OnStarted
 	c.spec.Out.Note("elected %s, fence %d: %s runs here", output.Cell(lock.Name()), lock.Fence(), output.Cell(c.spec.Command))
 	err := lock.attempt.Run(ctx, lock.Hold, ctl)
+	ended()
 	stop()
 
 	exitSignal := c.sigs.ExitSignal(err)

@@ -24,7 +24,7 @@ func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 	timeout := locker.CloseTimeout
 	defer func() { retry.WaitAtMost(timeout, func() { _ = locks.Close() }) }()
 
-	attempt := NewAttempt(spec, locks)
+	attempt := newAttempt(spec, locks, attemptOptions{waits: &sigs.suspender.waits})
 	defer attempt.Close()
 	held, err := attempt.Acquire(ctx, sigs.exceptReloads)
 	if err != nil {
@@ -34,7 +34,8 @@ func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 	if err := attempt.checkWatched(ctx, held); err != nil {
 		spec.Out.Note("warning: %s will run, but --expect cannot watch it: %v", output.Cell(spec.Name), err)
 	}
-	return attempt.Run(ctx, held, sigs.ForegroundControl())
+	ctl, _ := sigs.ForegroundControl()
+	return attempt.Run(ctx, held, ctl)
 }
 
 // openLocker returns a Locker for the locks of spec.
