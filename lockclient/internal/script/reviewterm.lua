@@ -10,7 +10,7 @@
 --
 -- A replica that cannot finish its sync keeps beginning new ones, which no count can explain. So a review
 -- that ends the term also starts a heartbeat, and no full sync is counted while that is confirmed.
-local primary_offset = tonumber(string.match(info, 'master_repl_offset:(%d+)'))
+local primary_offset = tonumber(string.match(info, 'master_repl_offset:(%d+)') or 0)
 local majority_replicas = math.floor(servers / 2)
 
 local function write_heartbeat(confirmed)
