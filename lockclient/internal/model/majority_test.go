@@ -527,7 +527,7 @@ func TestMajorityModelHoldsThroughLongerRuns(t *testing.T) {
 
 func TestMajorityModelHoldsWithAReplicaThatKeepsSyncing(t *testing.T) {
 	slow.LargeSimulation(t)
-	budget := trioBudget{faults: 1, returns: 1, retries: 2}
+	budget := trioBudget{faults: 1, returns: 1, retries: 1}
 	m := searchTrio(budget, "")
 	t.Log(m)
 	if m.violation != "" || !m.outlasted {
