@@ -12,7 +12,6 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/lockinfo"
-	"github.com/peerhq/peer/internal/rideout"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -39,23 +38,16 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 		return send(e)
 	}
 	u := t.userOf(ctx)
-	id, opts, err := t.newLeaseID(u, q)
-	if err != nil {
-		return err
-	}
 	if err := t.beginRequest(u); err != nil {
 		return err
 	}
 	defer t.inFlight.Done()
-	l, err := t.waitWithEvents(ctx, u, name, q, emit, opts)
+	g, err := t.waitForGrant(ctx, u, name, q, emit)
 	if err != nil {
 		return err
 	}
-	l.TopUp(rideout.Allow(ctx)) // a lock handed over from the queue starts with a short lease, so renew it
-	lease, err := t.addLease(ctx, id, l, u, q)
-	if err != nil {
-		return err
-	}
+	lease := g.lease
+	l := lease.Lock
 	defer func() {
 		if l.Err() == nil { // send has panicked, or ended its goroutine
 			t.releaseQuietly(lease)
@@ -66,7 +58,7 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 	err = context.Cause(ctx)
 	if err == nil {
 		err = emit(api.HoldEvent{
-			Type: api.HoldAcquired, Fence: l.Fence(), Lease: id, TTLMS: q.ttl.Milliseconds(), ExpiresInMS: millisUntil(sentDeadline), Resumable: q.resumable,
+			Type: api.HoldAcquired, Fence: l.Fence(), Lease: g.id, TTLMS: q.ttl.Milliseconds(), ExpiresInMS: millisUntil(sentDeadline), Resumable: q.resumable,
 		})
 	}
 	if err != nil {

@@ -233,24 +233,15 @@ func (t *Table) newLeaseID(u access.User, q lockRequest) (id string, opts []lock
 func (t *Table) acquire(ctx context.Context, name string, q lockRequest) (api.Lease, error) {
 	began := time.Now()
 	u := t.userOf(ctx)
-	id, opts, err := t.newLeaseID(u, q)
-	if err != nil {
-		return api.Lease{}, err
-	}
 	if err := t.beginRequest(u); err != nil {
 		return api.Lease{}, err
 	}
 	defer t.inFlight.Done()
-	l, err := t.getLock(ctx, u, name, q, opts...)
+	g, err := t.waitForGrant(ctx, u, name, q, nil)
 	if err != nil {
 		return api.Lease{}, err
 	}
-	l.DisableAutoRenew()
-	l.TopUp(rideout.Allow(ctx)) // a lock handed over from the queue starts with a short lease, so renew it
-	if _, err := t.addLease(ctx, id, l, u, q); err != nil {
-		return api.Lease{}, err
-	}
-	return toAPILease(id, l, q.ttl, began), nil
+	return toAPILease(g.id, g.lease.Lock, q.ttl, began), nil
 }
 
 // addLease registers l, which was acquired for u's request q, as a live lease under id. If that
@@ -511,7 +502,7 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 			"use wait_ms 0, which does not wait, or raise http.lock_waiters in the agent's settings")
 	}
 	if isHeld && q.wait > 0 {
-		return nil, waitTimeoutProblem(name, q.wait, held)
+		return nil, waitTimeoutProblem(name, q.waited+q.wait, held)
 	}
 	if err != nil {
 		return nil, lockError(name, err)

@@ -24,6 +24,7 @@ const (
 type lockRequest struct {
 	ttl     time.Duration
 	wait    time.Duration // 0 means no waiting, waitForever means no limit
+	waited  time.Duration // the part of the client's wait that had passed before this attempt
 	command string
 	pid     int                 // the pid that the client sent, or 0
 	hostPID int                 // pid in the agent's namespace, or 0; its exit releases a lease, but not a hold

@@ -123,9 +123,18 @@ func (a agentLocker) Close() error {
 // It is longer than the agent's own timeout for Redis.
 const agentReplyTimeout = 2900 * time.Millisecond
 
-// Acquire waits for the lock. An agent that becomes unreachable after it has answered may be
-// restarting, so Acquire waits for the agent to return and then joins the queue again.
+// Acquire waits for the lock. It asks again after a lost grant, which agents up to v0.15.0 do not do.
 func (a agentLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, error) {
+	return lockinfo.WaitPastLostGrants(ctx, r.maxWait(), o.Retrying, func(wait time.Duration) (Hold, error) {
+		rest := r
+		rest.Wait = max(wait, 0)
+		return a.acquireAcrossRestart(ctx, rest, o)
+	})
+}
+
+// acquireAcrossRestart waits for the lock. An agent that becomes unreachable after it has answered may
+// be restarting, so it waits for the agent to return and then joins the queue again.
+func (a agentLocker) acquireAcrossRestart(ctx context.Context, r Request, o Observer) (Hold, error) {
 	deadline := time.Now().Add(r.Wait)
 	wait := r.Wait
 	for everAnswered := false; ; wait = max(time.Until(deadline), 0) {

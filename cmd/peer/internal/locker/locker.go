@@ -11,6 +11,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/neterr"
 	"github.com/peerhq/peer/internal/recorder"
 	"github.com/peerhq/peer/internal/schedule"
@@ -29,10 +30,18 @@ type Request struct {
 	Node        string // the member's name, shown in the lock's queue; empty for the default
 }
 
+// maxWait returns how long r may wait, or lockinfo.WaitForever.
+func (r Request) maxWait() time.Duration {
+	if r.WaitForever {
+		return lockinfo.WaitForever
+	}
+	return r.Wait
+}
+
 // A Locker acquires locks, directly in Redis or through the agent of this host.
 type Locker interface {
 	// Acquire gets the lock, and waits as long as r allows. It returns the errors of package
-	// lockclient or of the agent's client, or a *NoAgentError.
+	// lockclient or of the agent's client, a *NoAgentError or lockinfo.ErrGrantLost.
 	Acquire(ctx context.Context, r Request, o Observer) (Hold, error)
 	// Inspect returns the holders and waiters of the lock name.
 	Inspect(ctx context.Context, name string) (api.Lock, error)

@@ -55,15 +55,17 @@ func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 	if r.Node != "" {
 		opts = append(opts, lockclient.WithNode(r.Node))
 	}
-	wait := r.Wait
-	if r.WaitForever {
-		wait = lockinfo.WaitForever
-	}
-	lock, err := lockinfo.AcquireWithin(ctx, l.client, r.Name, wait, redisReplyTimeout, errWaitTimeout, opts)
-	if err != nil {
-		return nil, l.explain(err)
-	}
-	return lock, nil
+	return lockinfo.WaitPastLostGrants(ctx, r.maxWait(), o.Retrying, func(wait time.Duration) (Hold, error) {
+		lock, err := lockinfo.AcquireWithin(ctx, l.client, r.Name, wait, redisReplyTimeout, errWaitTimeout, opts)
+		if err != nil {
+			return nil, l.explain(err)
+		}
+		lock.TopUp(ctx)
+		if loss := lock.Err(); errors.Is(loss, lockclient.ErrLost) {
+			return nil, lockinfo.GrantLost(loss)
+		}
+		return lock, nil
+	})
 }
 
 func (l redisLocker) Inspect(ctx context.Context, name string) (api.Lock, error) {

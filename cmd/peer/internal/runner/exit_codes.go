@@ -52,6 +52,8 @@ func (s *Spec) acquireError(name string, err error) error {
 		return exit.WithCode(s.TimeoutExitCode, errors.New(text))
 	case errors.As(err, &u):
 		return exit.WithCode(exit.CodeOfRedis(u), fmt.Errorf("%s: %w", s.Out.Name, u))
+	case errors.Is(err, lockinfo.ErrGrantLost):
+		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: %w", s.Out.Name, err))
 	case errors.Is(err, lockclient.ErrNotReplicated):
 		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: %s was released again: %s", s.Out.Name, name, lockinfo.TrimOperation(err)))
 	case errors.Is(err, lockclient.ErrBadName), errors.Is(err, lockclient.ErrBadTTL):

@@ -1,0 +1,71 @@
+package leases
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/access"
+	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/rideout"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// A grant is a live lease that its client has yet to receive.
+type grant struct {
+	id    string
+	lease *liveLease
+}
+
+// waitForGrant gets the lock called name for u's request q, and registers its lease. If the lock is
+// lost before that, it asks again for as long as q may wait. emit receives the events of the wait, and
+// is nil unless q is streamed. The caller must have called beginRequest for u.
+func (t *Table) waitForGrant(ctx context.Context, u access.User, name string, q lockRequest, emit func(api.HoldEvent) error) (grant, error) {
+	waitCtx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(t.stopped, func() { cancel(stoppingProblem()) })()
+	onLoss := func(loss error) {
+		if !q.streamed {
+			return
+		}
+		if err := emit(api.HoldEvent{Type: api.HoldWaiting, Reason: text.OneLine(loss)}); err != nil {
+			cancel(err)
+		}
+	}
+	g, err := lockinfo.WaitPastLostGrants(waitCtx, q.wait, onLoss, func(wait time.Duration) (grant, error) {
+		rest := q
+		rest.wait = wait
+		rest.waited = q.wait - wait
+		return t.requestGrant(ctx, u, name, rest, emit)
+	})
+	if errors.Is(err, lockinfo.ErrGrantLost) {
+		return grant{}, redisProblem(err)
+	}
+	return g, err
+}
+
+// requestGrant makes one attempt for waitForGrant. Each attempt has a lease id of its own, because
+// Redis identifies a resumable request by it, and an earlier attempt may still be being withdrawn.
+func (t *Table) requestGrant(ctx context.Context, u access.User, name string, q lockRequest, emit func(api.HoldEvent) error) (grant, error) {
+	id, opts, err := t.newLeaseID(u, q)
+	if err != nil {
+		return grant{}, err
+	}
+	var l *lockclient.Lock
+	if q.streamed {
+		l, err = t.waitWithEvents(ctx, u, name, q, emit, opts)
+	} else {
+		l, err = t.getLock(ctx, u, name, q, opts...)
+	}
+	if err != nil {
+		return grant{}, err
+	}
+	if !q.streamed {
+		l.DisableAutoRenew()
+	}
+	l.TopUp(rideout.Allow(ctx)) // a lock handed over from the queue starts with a short lease, so renew it
+	lease, err := t.addLease(ctx, id, l, u, q)
+	return grant{id, lease}, err
+}
