@@ -258,7 +258,11 @@ func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u a
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
-	if err := cmp.Or(setAtLeast(ctx, l, q.atLeast), l.Err()); err != nil {
+	err = cmp.Or(setAtLeast(ctx, l, q.atLeast), l.Err())
+	if errors.Is(err, lockclient.ErrLost) {
+		return nil, lockinfo.GrantLost(err)
+	}
+	if err != nil {
 		return nil, lockError(l.Name(), err)
 	}
 	lease = &liveLease{Lock: l, user: u, ttl: q.ttl, shared: q.sharing != nil, unwatch: func() {}, streamed: q.streamed, outcome: new(outcome)}

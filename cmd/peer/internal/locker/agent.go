@@ -255,6 +255,8 @@ func convertError(r Request, h *agentHold, err error) error {
 			held.Cause = errWaitTimeout
 		}
 		return held
+	case p != nil && p.Kind() == api.KindLockLost: // from an agent up to v0.15.0
+		return lockinfo.GrantLost(errors.New(p.Detail))
 	case p != nil && p.Kind() == api.KindBadRequest && legacy.IsUnknownLockMode(p.Detail):
 		return fmt.Errorf("%w (an older agent does not know --slots and --shared: upgrade it, or use --redis)", err)
 	case errors.As(err, &unreachable):
