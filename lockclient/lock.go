@@ -240,6 +240,9 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 	}
 	l.checkExpiry()
 	if !l.end(ErrReleased) {
+		if l.req.resumable() && rideout.IsUndelivered(ctx) { // Redis may have renewed it without our knowledge
+			l.client.store.withdrawRequest(&l.req.Request, 0)
+		}
 		return l.Err()
 	}
 	atLeast := l.currentAtLeast()

@@ -39,3 +39,14 @@ func GiveUp(ctx context.Context) context.Context {
 
 // GaveUp reports whether ctx comes from GiveUp.
 func GaveUp(ctx context.Context) bool { return ctx.Value(gaveUpKey{}) != nil }
+
+type undeliveredKey struct{}
+
+// Undelivered returns a context for releasing a lock whose client never received it. Nobody can resume
+// such a lock, so the release removes it from Redis even if it is lost already.
+func Undelivered(ctx context.Context) context.Context {
+	return context.WithValue(ctx, undeliveredKey{}, true)
+}
+
+// IsUndelivered reports whether ctx comes from Undelivered.
+func IsUndelivered(ctx context.Context) bool { return ctx.Value(undeliveredKey{}) != nil }

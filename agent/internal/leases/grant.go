@@ -69,3 +69,12 @@ func (t *Table) requestGrant(ctx context.Context, u access.User, name string, q 
 	lease, err := t.addLease(ctx, id, l, u, q)
 	return grant{id, lease}, err
 }
+
+// releaseUndelivered frees a lock that its client never received, in spite of its minimum hold time.
+// It waits at most redisTimeout.
+func releaseUndelivered(l *lockclient.Lock) {
+	ctx, cancel := context.WithTimeout(context.Background(), redisTimeout)
+	defer cancel()
+	_ = l.AtLeast(0)
+	_ = l.Release(rideout.Undelivered(ctx))
+}

@@ -249,8 +249,7 @@ func (t *Table) acquire(ctx context.Context, name string, q lockRequest) (api.Le
 func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u access.User, q lockRequest) (lease *liveLease, err error) {
 	defer func() {
 		if err != nil {
-			_ = l.AtLeast(0) // drop the minimum hold time: the client has not begun its work
-			t.releaseQuietly(l)
+			releaseUndelivered(l)
 		}
 	}()
 	if ctx.Err() != nil {
