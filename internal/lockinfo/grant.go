@@ -57,6 +57,23 @@ func WaitPastLostGrants[T any](
 	}
 }
 
+// TopUp calls l.TopUp for a request that began at began with this wait. While Redis is silent and the
+// wait lasts, it tries again until l is renewed or lost. Work that started under the rest of a first
+// lease would be stopped within moments.
+func TopUp(ctx context.Context, l *lockclient.Lock, began time.Time, wait time.Duration) {
+	firstDeadline := l.Deadline()
+	for {
+		l.TopUp(ctx)
+		u, failed := errors.AsType[*lockclient.UnavailableError](l.RenewErr())
+		silent := failed && u.Cause == lockclient.CauseTimeout
+		settled := l.Err() != nil || l.Deadline().After(firstDeadline)
+		outOfTime := wait >= 0 && time.Since(began) >= wait
+		if !silent || settled || outOfTime || !retry.Sleep(ctx, requeueBackoff.First) {
+			return
+		}
+	}
+}
+
 // isOutage reports whether err is a failure of Redis that no setting is to blame for.
 func isOutage(err error) bool {
 	u, ok := UnavailableOf(err)

@@ -53,6 +53,7 @@ func (t *Table) requestGrant(ctx context.Context, u access.User, name string, q 
 	if err != nil {
 		return grant{}, err
 	}
+	began := time.Now()
 	var l *lockclient.Lock
 	if q.streamed {
 		l, err = t.waitWithEvents(ctx, u, name, q, emit, opts)
@@ -65,7 +66,7 @@ func (t *Table) requestGrant(ctx context.Context, u access.User, name string, q 
 	if !q.streamed {
 		l.DisableAutoRenew()
 	}
-	l.TopUp(rideout.Allow(ctx)) // a lock handed over from the queue starts with a short lease, so renew it
+	lockinfo.TopUp(rideout.Allow(ctx), l, began, q.wait) // a lock handed over from the queue starts with a short lease, so renew it
 	lease, err := t.addLease(ctx, id, l, u, q)
 	return grant{id, lease}, err
 }

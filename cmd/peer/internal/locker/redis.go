@@ -56,11 +56,12 @@ func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 		opts = append(opts, lockclient.WithNode(r.Node))
 	}
 	return lockinfo.WaitPastLostGrants(ctx, r.maxWait(), o.Retrying, func(wait time.Duration) (Hold, error) {
+		began := time.Now()
 		lock, err := lockinfo.AcquireWithin(ctx, l.client, r.Name, wait, redisReplyTimeout, errWaitTimeout, opts)
 		if err != nil {
 			return nil, l.explain(err)
 		}
-		lock.TopUp(ctx)
+		lockinfo.TopUp(ctx, lock, began, wait)
 		if loss := lock.Err(); errors.Is(loss, lockclient.ErrLost) {
 			return nil, lockinfo.GrantLost(loss)
 		}
