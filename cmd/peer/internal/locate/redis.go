@@ -30,16 +30,12 @@ func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config))
 	if err != nil {
 		return nil, err
 	}
+	if settings.Redis.URL == "" {
+		return nil, l.checkAgentPrefix(ctx)
+	}
 	waitForAgentKeyspace := func() string {
 		keyspace, _ := l.AgentKeyspace(ctx, agentRequiredTimeout)
 		return keyspace
-	}
-	if settings.Redis.URL == "" {
-		if prefix := l.Environ.Get("PEER_REDIS_PREFIX"); prefix != "" && !strings.HasSuffix(waitForAgentKeyspace(), "/"+prefix) {
-			return nil, exit.WithCode(exit.Config,
-				fmt.Errorf("%s: no agent here uses the prefix %q: unset PEER_REDIS_PREFIX, or pass --redis too", l.Out.Name, prefix))
-		}
-		return nil, nil
 	}
 	cfg := settings.Redis.Client()
 	explicitKeyspace := l.HasExplicitKeyspace()
@@ -69,6 +65,24 @@ func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config))
 		return nil, nil
 	}
 	return nil, exit.WithCode(exit.Config, fmt.Errorf("%s: %w", l.Out.Name, err))
+}
+
+// checkAgentPrefix returns an error if PEER_REDIS_PREFIX is set, and the agent does not confirm that it
+// uses that prefix. The error wraps any failure to ask the agent, so that a caller can wait for it.
+func (l *Locator) checkAgentPrefix(ctx context.Context) error {
+	prefix := l.Environ.Get("PEER_REDIS_PREFIX")
+	if prefix == "" {
+		return nil
+	}
+	status, err := l.agentStatus(ctx, agentRequiredTimeout)
+	if err == nil && strings.HasSuffix(status.Locks.Backend.Keyspace, "/"+prefix) {
+		return nil
+	}
+	mismatch := fmt.Errorf("%s: no agent here uses the prefix %q: unset PEER_REDIS_PREFIX, or pass --redis too", l.Out.Name, prefix)
+	if err != nil {
+		mismatch = fmt.Errorf("%w (%w)", mismatch, err)
+	}
+	return exit.WithCode(exit.Config, mismatch)
 }
 
 // hasExplicitRedis reports whether the user has chosen a Redis server, by flag or environment variable.
@@ -109,18 +123,22 @@ const (
 // keyspace. Any local user can listen at a TCP port, so TCP is used only if the user has chosen the
 // agent explicitly.
 func (l *Locator) AgentKeyspace(ctx context.Context, timeout time.Duration) (keyspace, name string) {
+	s, err := l.agentStatus(ctx, timeout)
+	if err != nil {
+		return "", ""
+	}
+	return s.Locks.Backend.Keyspace, s.Node.Name
+}
+
+func (l *Locator) agentStatus(ctx context.Context, timeout time.Duration) (api.Status, error) {
 	opts := []api.Option{api.WithTimeout(timeout)}
 	if !l.HasExplicitAgent() {
 		opts = append(opts, api.WithDialer(dialUnixOnly))
 	}
 	c, err := l.Client(opts...)
 	if err != nil {
-		return "", ""
+		return api.Status{}, err
 	}
 	defer c.Close()
-	s, err := c.Status(ctx)
-	if err != nil {
-		return "", ""
-	}
-	return s.Locks.Backend.Keyspace, s.Node.Name
+	return c.Status(ctx)
 }

@@ -39,7 +39,11 @@ func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectO
 	}
 	systemd := connectSystemd(spec, o)
 	defer systemd.Close()
-	lockers, err := openLockerPool(ctx, connector, spec)
+	notes := candidateNotes{spec.Out, systemd}
+	connector = locker.Lasting(connector)
+	lockers, err := awaitAgent(sigs, notes, "holds this candidate's locks", func() (*locker.Pool, error) {
+		return openLockerPool(ctx, connector, spec)
+	})
 	if err != nil {
 		return err
 	}
@@ -53,12 +57,11 @@ func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectO
 		defer locks.stdin.Close()
 	}
 	commands := newCommandRunner(spec, o, sigs)
-	notes := candidateNotes{spec.Out, systemd}
 	cfg := elector.Config{
 		Name: spec.Name, ID: elector.NewID(), Shards: o.Shards, Service: o.Service != nil, Semaphore: spec.Slots > 0,
 		Priority: o.Priority, YieldInterval: yieldInterval, Check: o.Check,
 		Locker: locks, Publisher: locks, Run: commands.run, RunWatchesLock: true,
-		Retryable:     func(err error) bool { return retryable(err, false) },
+		Retryable:     staysCandidate,
 		DescribeError: spec.retryReason,
 		Notify:        notes.show,
 	}
@@ -108,8 +111,7 @@ func awaitOutput(p *prefixer, sigs *Signals) {
 	}
 }
 
-// campaign asks the agent to announce this process as a candidate. It retries while the agent is
-// unavailable or has not joined its cluster.
+// campaign asks the agent to announce this process as a candidate.
 func campaign(
 	ctx context.Context, connector locker.Connector, name string, candidacy api.Candidacy, sigs *Signals, notes candidateNotes,
 ) (*api.Campaign, error) {
@@ -117,20 +119,28 @@ func campaign(
 	if err != nil {
 		return nil, err
 	}
+	return awaitAgent(sigs, notes, "announces this candidate", func() (*api.Campaign, error) {
+		return client.Stand(ctx, name, candidacy)
+	})
+}
+
+// awaitAgent repeats call while it fails because the agent is down or not ready. purpose tells the
+// user what the agent is needed for.
+func awaitAgent[T any](sigs *Signals, notes candidateNotes, purpose string, call func() (*T, error)) (*T, error) {
 	lastReason := ""
 	for {
-		campaign, err := client.Stand(ctx, name, candidacy)
+		result, err := call()
 		problem, answered := errors.AsType[*api.Problem](err)
-		joining := answered && problem.Kind() == api.KindNotJoined
-		if !joining && !locker.AgentGone(err) {
+		notReady := answered && agentMayRecover(problem)
+		if !notReady && !locker.AgentGone(err) {
 			if lastReason != "" {
 				notes.systemd.SetBlocked(nil)
 			}
-			return campaign, err
+			return result, err
 		}
 		if lastReason != err.Error() {
 			lastReason = err.Error()
-			notes.out.Note("waiting for the agent, which announces this candidate: %v", err)
+			notes.out.Note("waiting for the agent, which %s: %v", purpose, err)
 			notes.systemd.SetBlocked(fmt.Errorf("waiting for the agent: %w", err))
 		}
 		if s := sleepUnlessSignaled(sigs.exceptReloads, locker.AgentRetryInterval); s != 0 {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -99,17 +100,22 @@ func (c *commandRunner) withCallbacks(ctl Control) Control {
 	return ctl
 }
 
+// transientErrnos are the failures of fork and exec that pass by themselves.
+var transientErrnos = []syscall.Errno{syscall.ETXTBSY, syscall.EAGAIN, syscall.ENOMEM, syscall.EMFILE, syscall.ENFILE}
+
 // isTransientStartError reports whether err is a failure to start COMMAND that is worth retrying,
 // because a deploy may be replacing the executable. Only a candidate that restarts its COMMANDs
-// retries. The failure is transient if COMMAND has started before, or if its file is being written
-// or is no longer executable. Any other failure, such as a wrong #! line, is permanent.
+// retries. The failure is transient if COMMAND has started before, if its file is being written or is
+// no longer executable, or if the host is short of resources. Any other failure, such as a wrong #!
+// line, is permanent.
 func (c *commandRunner) isTransientStartError(err error) bool {
 	failed, ok := errors.AsType[*guard.StartError](err)
 	restarts := c.options.Restart || c.options.Shards > 0 || c.options.OnHUP == HUPRestart
 	if !ok || !restarts || failed.Code == exit.LockLost {
 		return false
 	}
-	if c.everStarted.Load() || errors.Is(err, syscall.ETXTBSY) {
+	errno, _ := errors.AsType[syscall.Errno](err)
+	if c.everStarted.Load() || slices.Contains(transientErrnos, errno) {
 		return true
 	}
 	_, err = exec.LookPath(failed.Path)

@@ -5,9 +5,11 @@ package runner
 import (
 	"errors"
 	"fmt"
+	"net/http"
 	"strings"
 	"syscall"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
@@ -62,11 +64,13 @@ func (s *Spec) acquireError(name string, err error) error {
 	return fmt.Errorf("%s: %w", s.Out.Name, err)
 }
 
+var errCannotRun = errors.New("cannot be run")
+
 // startError returns the error for a COMMAND that could not be started, with its exit code.
 func (s *Spec) startError(err error) error {
 	var se *guard.StartError
 	if errors.As(err, &se) {
-		return exit.WithCode(se.Code, fmt.Errorf("%s: COMMAND %s cannot be run: %w", s.Out.Name, s.Args[0], se.Err))
+		return exit.WithCode(se.Code, fmt.Errorf("%s: COMMAND %s %w: %w", s.Out.Name, s.Args[0], errCannotRun, se.Err))
 	}
 	return fmt.Errorf("%s: %w", s.Out.Name, err)
 }
@@ -104,12 +108,40 @@ func interruptedAtTerminal(err error) bool {
 // and otherwise from waiting for its lock. It returns false for errors that the user must fix, and
 // after ^C.
 func retryable(err error, ran bool) bool {
-	code, byCommand := exit.CodeOf(err)
+	code, _ := exit.CodeOf(err)
 	if !ran {
 		return code == exit.Unavailable || code == exit.Refused
 	}
-	cannotRun := !byCommand && (code == exit.NotRunnable || code == exit.NotFound)
+	cannotRun := errors.Is(err, errCannotRun) && code != exit.LockLost
 	return !interruptedAtTerminal(err) && !cannotRun
+}
+
+// staysCandidate reports whether `peer elect` continues after err, an error from waiting for a lock or
+// from publishing an entry. Apart from a signal, ^C and a leader's COMMAND that exits with 0, only
+// these errors end `peer elect --restart`. Each lasts until someone changes a setting or a program:
+//
+//   - 64: the command line is wrong, or the agent rejects the request as invalid.
+//   - 78: the settings or the credentials cannot be loaded when the candidate starts, the agent has no
+//     Redis, or other candidates use another number of slots or shards.
+//   - 77: the agent refuses to announce the candidate when it starts (see campaign).
+//   - 1: the agent rejects the request in another way, as one that is too old to know it does.
+//   - 126 and 127: COMMAND has never started, and its file is at fault (see isTransientStartError).
+func staysCandidate(err error) bool {
+	if retryable(err, false) {
+		return true
+	}
+	if problem, answered := errors.AsType[*api.Problem](err); answered {
+		return agentMayRecover(problem)
+	}
+	code, _ := exit.CodeOf(err)
+	_, isUsage := errors.AsType[exit.UsageError](err)
+	return code == exit.Failed && !isUsage // the cause is unknown, so it may pass
+}
+
+// agentMayRecover reports whether the agent blames its own state for p, rather than the request or its
+// settings.
+func agentMayRecover(p *api.Problem) bool {
+	return p.Status >= http.StatusInternalServerError && p.Kind() != api.KindNoRedis
 }
 
 // retryReason describes err, the reason for a retry, for a message to the user.
