@@ -18,6 +18,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/redisconn"
 	"github.com/peerhq/peer/internal/segment"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
@@ -113,7 +114,7 @@ type Config struct {
 	// Rand is the source of the client's random ID. Default: crypto/rand.Reader.
 	Rand io.Reader
 
-	files  *backend.Files                                      // the password and certificate files
+	files  *redisconn.Files                                    // the password and certificate files
 	lookup func(context.Context, string) ([]netip.Addr, error) // resolves names for Dial; for tests
 }
 
@@ -137,7 +138,7 @@ func (c Config) withDefaults() Config {
 		c.TTL = DefaultTTL
 	}
 	if c.files == nil {
-		c.files = &backend.Files{Paths: backend.Paths{
+		c.files = &redisconn.Files{Paths: redisconn.Paths{
 			Password: c.PasswordFile, SentinelPassword: c.SentinelPasswordFile, CA: c.CAFile, Cert: c.CertFile, Key: c.KeyFile,
 		}}
 	}
@@ -167,7 +168,7 @@ func (c Config) validate() error {
 	if c.URL == "" && c.Redis == nil {
 		errs = append(errs, errors.New("no redis url: "+naming.Choose("set Config.URL to", "give")+" one such as redis://127.0.0.1:6379"))
 	}
-	if c.Redis != nil && (c.URL+c.Username+c.ServerName != "" || c.TLS != nil || c.Dial != nil || c.files.Paths != backend.Paths{}) {
+	if c.Redis != nil && (c.URL+c.Username+c.ServerName != "" || c.TLS != nil || c.Dial != nil || c.files.Paths != redisconn.Paths{}) {
 		errs = append(errs, errors.New("Config.Redis cannot be combined with a URL, credentials, TLS or Dial: set these in that client"))
 	}
 	if strings.ContainsFunc(c.Prefix, func(r rune) bool { return r <= ' ' || r == 0x7f || strings.ContainsRune("{|}", r) }) {
@@ -249,4 +250,4 @@ func (c Config) Keyspace() string {
 
 // RedactURL returns a URL in any form of Config.URL without its passwords, and whether it
 // had any. If it does not parse and may contain a password, nothing of it is shown.
-func RedactURL(raw string) (shown string, secret bool) { return backend.RedactURL(raw) }
+func RedactURL(raw string) (shown string, secret bool) { return redisconn.RedactURL(raw) }

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/peerhq/peer/lockclient/internal/backend"
+	"github.com/peerhq/peer/internal/redisconn"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
@@ -23,18 +23,18 @@ type Handle struct{ h *handle }
 
 // handle is the content of a Handle, in the form in which it is marshalled.
 type handle struct {
-	URL           string           `json:"url"`
-	Username      string           `json:"username,omitempty"`
-	ServerName    string           `json:"server_name,omitempty"`
-	backend.Paths                  // password and TLS files; reread in case they change
-	Files         backend.Contents `json:"files"`
-	Prefix        string           `json:"prefix"`
-	Name          string           `json:"name"`
-	ID            string           `json:"id"`
-	Value         string           `json:"value,omitempty"` // Redis entry of this holder of a shared lock
-	TTL           time.Duration    `json:"ttl"`
-	Keep          time.Duration    `json:"keep,omitempty"`  // duration given to Lock.AtLeast
-	Empty         bool             `json:"empty,omitempty"` // no other process can reach this Redis
+	URL             string             `json:"url"`
+	Username        string             `json:"username,omitempty"`
+	ServerName      string             `json:"server_name,omitempty"`
+	redisconn.Paths                    // password and TLS files; reread in case they change
+	Files           redisconn.Contents `json:"files"`
+	Prefix          string             `json:"prefix"`
+	Name            string             `json:"name"`
+	ID              string             `json:"id"`
+	Value           string             `json:"value,omitempty"` // Redis entry of this holder of a shared lock
+	TTL             time.Duration      `json:"ttl"`
+	Keep            time.Duration      `json:"keep,omitempty"`  // duration given to Lock.AtLeast
+	Empty           bool               `json:"empty,omitempty"` // no other process can reach this Redis
 }
 
 // Handle returns a Handle for l. It is empty if the client has its own Dial, TLS configuration or
@@ -114,7 +114,7 @@ func (h Handle) Release(ctx context.Context, dead <-chan struct{}) error {
 
 func (h *handle) release(ctx context.Context, dead <-chan struct{}) error {
 	c, err := Start(Config{
-		URL: h.URL, Username: h.Username, ServerName: h.ServerName, Prefix: h.Prefix, TTL: h.TTL, files: backend.PreloadedFiles(h.Paths, h.Files),
+		URL: h.URL, Username: h.Username, ServerName: h.ServerName, Prefix: h.Prefix, TTL: h.TTL, files: redisconn.PreloadedFiles(h.Paths, h.Files),
 	})
 	if err != nil {
 		return err

@@ -66,7 +66,7 @@ var importRules = []struct {
 		func(e importEdge) bool {
 			for _, dir := range []string{"cluster", "selector", "lockclient"} {
 				if e.inDir(dir) {
-					return e.imports(module) && !e.importsOwn(dir, "internal/advisory", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/retry", "internal/rideout", "internal/scanning", "internal/secret", "internal/segment", "internal/sandbox", "internal/warning") && !(e.inTestFile() && e.importsOwn("testcluster"))
+					return e.imports(module) && !e.importsOwn(dir, "internal/advisory", "internal/hint", "internal/naming", "internal/neterr", "internal/redisconn", "internal/restart", "internal/retry", "internal/rideout", "internal/scanning", "internal/secret", "internal/segment", "internal/sentinelview", "internal/sandbox", "internal/warning") && !(e.inTestFile() && e.importsOwn("testcluster"))
 				}
 			}
 			return false
@@ -85,7 +85,8 @@ var importRules = []struct {
 		"backend knows no lock, and only fills in the plain values of failover; failover, lease and script know neither go-redis nor each other: lockclient joins them",
 		func(e importEdge) bool {
 			return e.inDir("lockclient/internal") && !e.inTestFile() && !e.importsStdlib() &&
-				!(e.inDir("lockclient/internal/backend") && (e.imports("github.com/redis/go-redis") || e.importsOwn("lockclient/internal/failover", "lockclient/internal/task", "internal/hint", "internal/naming", "internal/neterr", "internal/restart", "internal/secret"))) &&
+				!(e.inDir("lockclient/internal/backend") && (e.imports("github.com/redis/go-redis") || e.importsOwn("lockclient/internal/failover", "lockclient/internal/task", "internal/hint", "internal/naming", "internal/neterr", "internal/redisconn", "internal/restart", "internal/secret"))) &&
+				!(e.inDir("lockclient/internal/failover") && e.importsOwn("internal/sentinelview")) &&
 				!e.imports("golang.org/x/sys")
 		},
 	},
@@ -167,12 +168,12 @@ var importRules = []struct {
 	},
 	{
 		"Redis in one package",
-		"only lockclient knows Redis: what a lock promises is kept in one place, beside its scripts. The command only turns off go-redis's global logger, which is not a library's to set",
+		"only lockclient knows the locks in Redis: what a lock promises is kept in one place, beside its scripts. redisadmin configures servers, and redisconn has the settings of both. The rest of the command only turns off go-redis's global logger, which is not a library's to set",
 		func(e importEdge) bool {
 			if e.file == mainFile && e.pkg == "github.com/redis/go-redis/v9/logging" {
 				return false
 			}
-			return e.imports("github.com/redis/go-redis") && !e.inDir("lockclient", "testcluster")
+			return e.imports("github.com/redis/go-redis") && !e.inDir("lockclient", "internal/redisconn", "cmd/peer/internal/redisadmin", "testcluster")
 		},
 	},
 	{

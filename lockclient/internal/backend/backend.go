@@ -29,6 +29,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/peerhq/peer/internal/redisconn"
 	"github.com/peerhq/peer/lockclient/internal/task"
 )
 
@@ -41,7 +42,7 @@ type Config struct {
 	Username   string
 	ServerName string      // name that certificates must have; default: the dialled host
 	TLS        *tls.Config // replaces the certificates in Files
-	Files      *Files
+	Files      *redisconn.Files
 	Dial       func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Lookup resolves host names for Dial. If it is nil, Dial gets the names.
 	Lookup  func(ctx context.Context, host string) ([]netip.Addr, error)

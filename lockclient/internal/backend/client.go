@@ -2,8 +2,6 @@ package backend
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"net"
 	"slices"
 	"strings"
@@ -12,29 +10,14 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/redisconn"
 )
 
 // clientOptions returns the options for go-redis from cfg's URL, and reads cfg's files.
 func clientOptions(cfg Config) (*redis.UniversalOptions, error) {
-	opt, err := parseURL(cfg.URL)
-	switch {
-	case err != nil:
-		return nil, fmt.Errorf("parse redis url: %w", err)
-	case cfg.ServerName != "" && opt.TLSConfig == nil:
-		return nil, errors.New(
-			naming.Choose("Config.ServerName", "a TLS server name") + " is given, but the url does not enable TLS: write rediss:// instead of redis://")
-	case cfg.Files.Paths.SentinelPassword != "" && opt.MasterName == "":
-		return nil, errors.New(naming.Choose("Config.SentinelPasswordFile", "a password file for Sentinels") +
-			" is given, but the url lists no Sentinels: write redis+sentinel:// in it")
-	case cfg.TLS != nil && opt.TLSConfig != nil:
-		cfg.Files.Paths.CA = ""
-		cfg.Files.Paths.Cert = ""
-		cfg.Files.Paths.Key = ""
-		opt.TLSConfig = cfg.TLS
-	}
-	if cfg.Username != "" {
-		opt.Username = cfg.Username
+	opt, err := redisconn.Settings{URL: cfg.URL, Username: cfg.Username, ServerName: cfg.ServerName, TLS: cfg.TLS, Files: cfg.Files}.Options()
+	if err != nil {
+		return nil, err
 	}
 	opt.Protocol = 2 // RESP3 has nothing that is used here, and is slower to parse
 	opt.MaxRetries = -1
@@ -53,12 +36,24 @@ func clientOptions(cfg Config) (*redis.UniversalOptions, error) {
 	opt.WriteBufferSize = 16 << 10
 	opt.DisableIdentity = true
 	opt.MaintNotificationsConfig = noNotifications()
-	return opt, cfg.Files.load(opt.TLSConfig != nil)
+	return opt, nil
+}
+
+// AddrAndDB returns the address of a Redis for display, and the number of its database. The address
+// is empty if the client does not reveal it, or if there is no client and the URL does not parse.
+func AddrAndDB(rdb redis.UniversalClient, raw string) (addr string, db int) {
+	if rdb != nil {
+		return userClientAddrAndDB(rdb)
+	}
+	if opt, err := redisconn.ParseURL(raw); err == nil {
+		return redisconn.Address(opt), opt.DB
+	}
+	return "", 0
 }
 
 // UsesTLS reports whether url is valid and asks for TLS.
 func UsesTLS(url string) bool {
-	opt, err := parseURL(url)
+	opt, err := redisconn.ParseURL(url)
 	return err == nil && opt.TLSConfig != nil
 }
 
@@ -69,7 +64,7 @@ func noNotifications() *maintnotifications.Config {
 // credentials returns a go-redis credentials provider. The provider returns user and the content of
 // the password file that pick selects from f. If that file is not configured, it returns password
 // instead.
-func credentials(f *Files, user, password string, pick func(Contents) *string) func() (string, string) {
+func credentials(f *redisconn.Files, user, password string, pick func(redisconn.Contents) *string) func() (string, string) {
 	return func() (string, string) {
 		if p := pick(f.Contents()); p != nil { // the preceding dial has reloaded the files
 			return user, *p
@@ -86,7 +81,7 @@ func (b *Backend) newClient() redis.UniversalClient {
 	b.dialer.cfg = cfg
 	b.dialer.tls = opt.TLSConfig
 	opt.TLSConfig = nil
-	opt.CredentialsProvider = credentials(cfg.Files, opt.Username, opt.Password, func(c Contents) *string { return c.Password })
+	opt.CredentialsProvider = credentials(cfg.Files, opt.Username, opt.Password, func(c redisconn.Contents) *string { return c.Password })
 	switch {
 	case opt.MasterName != "":
 		return b.newSentinelClient(opt)
@@ -115,7 +110,7 @@ func (b *Backend) newSentinelClient(opt *redis.UniversalOptions) *redis.Client {
 	sentinelOpt := *opt.Simple()
 	sentinelOpt.Username = ""
 	sentinelOpt.Password = ""
-	sentinelOpt.CredentialsProvider = credentials(b.cfg.Files, opt.SentinelUsername, opt.SentinelPassword, func(c Contents) *string {
+	sentinelOpt.CredentialsProvider = credentials(b.cfg.Files, opt.SentinelUsername, opt.SentinelPassword, func(c redisconn.Contents) *string {
 		return c.SentinelPassword
 	})
 	sentinelOpt.DB = 0
@@ -132,6 +127,7 @@ func (b *Backend) newSentinelClient(opt *redis.UniversalOptions) *redis.Client {
 		return redis.NewClient(&clientOpt)
 	})
 	b.sentinels.serverOptions = *opt.Simple()
+	b.sentinels.needsManualSetup = b.dialer.tls != nil || redisconn.HasACLUsers(opt)
 	opt.Dialer = b.dialer.wrap(func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return b.sentinels.dial(ctx, func(ctx context.Context, primary term) (net.Conn, error) {
 			return b.dialer.openLimited(ctx, target{network: network, addr: primary.addr, announcer: sentinelsAnnounce, lifetime: primary})

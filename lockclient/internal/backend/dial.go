@@ -110,12 +110,12 @@ func (d *dialer) open(ctx context.Context, to target) (net.Conn, error) {
 		s.pubSub = true
 	}
 	d.add(s, contexts)
-	files := d.cfg.Files.reload()
+	files := d.cfg.Files.Reload()
 	if d.tls == nil {
 		return &pooledConn{Conn: s, socket: s, target: to}, nil
 	}
 	cfg := d.tls.Clone()
-	files.addTo(cfg)
+	files.AddTo(cfg)
 	cfg.ServerName = cmp.Or(d.cfg.ServerName, cfg.ServerName, s.host)
 	secure := tls.Client(s, cfg)
 	if err := secure.HandshakeContext(ctx); err != nil {

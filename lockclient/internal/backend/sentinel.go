@@ -47,7 +47,8 @@ type sentinels struct {
 	newClient func(addr string) *redis.Client // creates a Sentinel's client, without connecting
 	listed    []*sentinel                     // the Sentinels in the URL
 	// serverOptions are the options for a Redis server, without an address or a dialer.
-	serverOptions redis.Options
+	serverOptions    redis.Options
+	needsManualSetup bool // see failover.Survey
 
 	mu         sync.Mutex
 	discovered []*sentinel   // further Sentinels that a listed one has reported

@@ -2,13 +2,13 @@ package backend
 
 import (
 	"context"
-	"net"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/peerhq/peer/internal/redisconn"
 	"github.com/peerhq/peer/lockclient/internal/failover"
 )
 
@@ -33,7 +33,7 @@ func (b *Backend) Primary() (addr, hint string) {
 // HasSentinels must be true.
 func (b *Backend) Survey(ctx context.Context) failover.Survey {
 	s := b.sentinels
-	out := failover.Survey{Name: s.name}
+	out := failover.Survey{Name: s.name, NeedsManualSetup: s.needsManualSetup}
 	for _, node := range s.listed {
 		out.Sentinels = append(out.Sentinels, failover.Sentinel{Addr: node.rdb.Options().Addr, Listed: true})
 	}
@@ -86,34 +86,14 @@ func inParallel[T any](ctx context.Context, b *Backend, items []T, f func(ctx co
 
 // ask completes answer, which has only an address, with what that Sentinel says.
 func (s *sentinels) ask(ctx context.Context, rdb *redis.Client, answer failover.Sentinel) failover.Sentinel {
-	master := redis.NewMapStringStringCmd(ctx, "sentinel", "master", s.name)
-	primary := redis.NewStringSliceCmd(ctx, "sentinel", "get-master-addr-by-name", s.name)
-	others := redis.NewMapStringStringSliceCmd(ctx, "sentinel", "sentinels", s.name)
-	replicas := redis.NewMapStringStringSliceCmd(ctx, "sentinel", "replicas", s.name)
-	_ = execute(ctx, rdb, []redis.Cmder{master, primary, others, replicas}) // each command has its own result
-	answer.Unmonitored = redis.HasErrorPrefix(master.Err(), "No such master")
-	if at := primary.Val(); len(at) == 2 {
-		answer.Primary = net.JoinHostPort(at[0], at[1])
-		answer.Others = instancesOf(others)
-		answer.Replicas = instancesOf(replicas)
-	}
-	if answer.Primary != "" && master.Err() == nil {
-		answer.Master = master.Val()
-	}
+	view, _ := redisconn.AskSentinel(ctx, rdb, s.name) // what is missing is unknown
+	answer.Primary = view.Primary
+	answer.Unmonitored = view.Unmonitored
+	answer.Master = view.Master
+	answer.Others = view.Others
+	answer.Replicas = view.Replicas
 	answer.IPs = s.b.singleIPs(ctx, answer.Hosts())
 	return answer
-}
-
-// instancesOf returns the reply to cmd, or nil if it has failed.
-func instancesOf(cmd *redis.MapStringStringSliceCmd) []failover.Instance {
-	if cmd.Err() != nil {
-		return nil
-	}
-	instances := []failover.Instance{}
-	for _, fields := range cmd.Val() {
-		instances = append(instances, fields)
-	}
-	return instances
 }
 
 // singleIPs returns the address of each of hosts that is a name with only one. It leaves half of a

@@ -114,6 +114,17 @@ func (j judge) listed() []Sentinel {
 	return slices.DeleteFunc(slices.Clone(j.Sentinels), func(s Sentinel) bool { return !s.Listed })
 }
 
+// fix returns withCommand if `peer redis` can manage these servers, and otherwise byHand. The command needs a
+// Sentinel in the URL for each server, on the same host, and the packages' port.
+func (j judge) fix(withCommand, byHand string) string {
+	listed := j.listed()
+	besidePrimary := slices.ContainsFunc(listed, func(s Sentinel) bool { return j.isLost(s.Addr) })
+	if !j.NeedsManualSetup && len(listed) == j.Servers && besidePrimary && strings.HasSuffix(j.Primary, ":6379") {
+		return withCommand
+	}
+	return byHand
+}
+
 // isLone reports whether the user has chosen to run a single Sentinel.
 func (j judge) isLone() bool {
 	listed := j.listed()
@@ -121,7 +132,7 @@ func (j judge) isLone() bool {
 }
 
 func (j judge) isFailingOver() bool {
-	return slices.ContainsFunc(j.Sentinels, func(s Sentinel) bool { return s.Master.hasAnyFlag("failover_in_progress") })
+	return slices.ContainsFunc(j.Sentinels, func(s Sentinel) bool { return s.Master.HasAnyFlag("failover_in_progress") })
 }
 
 // candidates returns the Sentinels whose answers show whether one could lead the failover. These are the

@@ -142,8 +142,14 @@ func TestJudgeFollowsSentinelsRules(t *testing.T) {
 		"two share the primary's host": {
 			newSite([]string{"10.0.0.1:26379", "10.0.0.1:26380", "10.0.0.2:26379"}, both), "that host runs the Sentinels at 10.0.0.1:26379 and 10.0.0.1:26380",
 		},
-		"one has dropped the name": {trio().answer(sentinelOn(3), Sentinel{Unmonitored: true}), "10.0.0.3:26379 does not monitor this primary … sentinel monitor main"},
-		"one monitors another":     {trio().answer(sentinelOn(3), elsewhere), "10.0.0.3:26379 does not monitor this primary"},
+		"one has dropped the name": {trio().answer(sentinelOn(3), Sentinel{Unmonitored: true}), "10.0.0.3:26379 does not monitor this primary … `peer redis setup` on its host"},
+		"the same with TLS": {
+			trio().answer(sentinelOn(3), Sentinel{Unmonitored: true}).with(func(s *Survey) { s.NeedsManualSetup = true }), "sentinel monitor main … auth-pass",
+		},
+		"a host was replaced under its old name": {
+			sentinelsOn(1, 2, 3, 4).stop(sentinelOn(4)).each(func(s *Sentinel) { s.Listed = s.Addr != sentinelOn(4) }), "`peer redis setup` if its host has been replaced",
+		},
+		"one monitors another": {trio().answer(sentinelOn(3), elsewhere), "10.0.0.3:26379 does not monitor this primary"},
 		"the survivors cannot reach each other": {trio().each(func(s *Sentinel) {
 			for _, other := range s.Others {
 				if s.Addr != sentinelOn(1) && other.Addr() != sentinelOn(1) {

@@ -13,7 +13,7 @@ const maxInfoAge = 30 * time.Second
 // unreachable returns why s could not give replica a new role without the primary's host.
 func (j judge) unreachable(s Sentinel, replica Instance) Problem {
 	addr := replica.Addr()
-	hasInfo := replica["runid"] != "" && replica.millis("info-refresh") <= maxInfoAge
+	hasInfo := replica["runid"] != "" && replica.Millis("info-refresh") <= maxInfoAge
 	switch {
 	case j.isLost(addr):
 		return Problem{addr + " is on the primary's host", "move that replica to another host"}
@@ -35,7 +35,7 @@ func (j judge) unfit(s Sentinel, replica Instance) Problem {
 	switch {
 	case replica["slave-priority"] == "0":
 		return Problem{addr + " has `replica-priority 0`", "set `replica-priority 100` on a replica that may become the primary"}
-	case replica.millis("master-link-down-time") > 10*s.Master.millis("down-after-milliseconds"):
+	case replica.Millis("master-link-down-time") > 10*s.Master.Millis("down-after-milliseconds"):
 		return Problem{addr + " has lost its connection to the primary", "check that replica's `masterauth` and its log"}
 	}
 	return Problem{}
@@ -46,7 +46,7 @@ func (j judge) unfit(s Sentinel, replica Instance) Problem {
 func (j judge) checkReplicas(s Sentinel) (problem Problem, known bool) {
 	majority := j.Servers/2 + 1
 	missesReplica := j.Connected < min(j.Servers-1, majority)
-	hidden := s.Master.number("num-slaves") - len(s.Replicas) // by the ACL, or by replica-announced
+	hidden := s.Master.Number("num-slaves") - len(s.Replicas) // by the ACL, or by replica-announced
 	switch {
 	case missesReplica:
 		return Problem{}, false

@@ -16,9 +16,8 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strconv"
-	"strings"
-	"time"
+
+	"github.com/peerhq/peer/internal/sentinelview"
 )
 
 // A Survey is what one client has learned. Each address has the form HOST:PORT.
@@ -26,6 +25,8 @@ type Survey struct {
 	Name      string // under which the Sentinels monitor the primary
 	Primary   string // the server that the client uses; empty if it has found none
 	Sentinels []Sentinel
+	// NeedsManualSetup is true with TLS or ACL users, which `peer redis setup` does not support.
+	NeedsManualSetup bool
 
 	Servers   int // the client's MajorityOf
 	Connected int // the replicas that respond to the primary; set only with Servers
@@ -77,33 +78,7 @@ func (s Survey) Same(a, b string) bool {
 }
 
 // An Instance is a Sentinel's description of a server or of another Sentinel.
-type Instance map[string]string
-
-// Addr returns the instance's address.
-func (i Instance) Addr() string { return net.JoinHostPort(i["ip"], i["port"]) }
-
-func (i Instance) number(field string) int {
-	n, _ := strconv.Atoi(i[field])
-	return n
-}
-
-func (i Instance) millis(field string) time.Duration {
-	ms, _ := strconv.ParseInt(i[field], 10, 64)
-	return time.Duration(ms) * time.Millisecond
-}
-
-func (i Instance) hasAnyFlag(flags ...string) bool {
-	return slices.ContainsFunc(strings.Split(i["flags"], ","), func(flag string) bool { return slices.Contains(flags, flag) })
-}
-
-// maxSilence is five of Sentinel's ping periods, after which it promotes no replica. It shows a dead
-// instance long before down-after-milliseconds does.
-const maxSilence = 5 * time.Second
-
-// IsUp reports whether the describing Sentinel gets answers from the instance.
-func (i Instance) IsUp() bool {
-	return !i.hasAnyFlag("s_down", "o_down", "disconnected") && i.millis("last-ok-ping-reply") <= maxSilence
-}
+type Instance = sentinelview.Instance
 
 // A Trial is the result of using a replica from the client's host, as after its promotion.
 type Trial struct {

@@ -20,7 +20,7 @@ type ballot struct {
 func (b ballot) needed() int { return max(b.quorum, b.known/2+1) }
 
 func (j judge) ballotOf(s Sentinel) ballot {
-	b := ballot{known: len(s.Others) + 1, quorum: s.Master.number("quorum"), votes: 1}
+	b := ballot{known: len(s.Others) + 1, quorum: s.Master.Number("quorum"), votes: 1}
 	for _, other := range s.Others {
 		switch addr := other.Addr(); {
 		case j.isLost(addr):
@@ -62,17 +62,20 @@ func (j judge) checkVotes(s Sentinel) Problem {
 	case len(b.astray) > 0:
 		return Problem{
 			fmt.Sprintf("%s, because the Sentinel at %s does not monitor this primary", count, strings.Join(b.astray, " and ")),
-			fmt.Sprintf("give it `sentinel monitor %s` with the address %s", j.Name, j.Primary),
+			j.fix("run `peer redis setup` on its host",
+				fmt.Sprintf("give it `sentinel monitor %s` with the address %s, and the same `auth-pass` and timeouts as the others", j.Name, j.Primary)),
 		}
 	case len(b.silent) > 0:
 		return Problem{
 			fmt.Sprintf("%s, because the Sentinel at %s gets no answer from the one at %s", count, s.Addr, strings.Join(b.silent, " and ")),
-			fmt.Sprintf("start that Sentinel, or check its firewall and password; if it is gone for good, run `SENTINEL RESET %s` on each of the others, 30 seconds apart", j.Name),
+			j.fix("start that Sentinel, or check its firewall; run `peer redis setup` if its host has been replaced, or `peer redis password` if it has another password",
+				fmt.Sprintf("start that Sentinel, or check its firewall and password; if it is gone for good, run `SENTINEL RESET %s` on each of the others, 30 seconds apart", j.Name)),
 		}
 	case b.known < 3:
 		return Problem{
 			fmt.Sprintf("%s, because the Sentinel at %s knows of %d Sentinels, including itself", count, s.Addr, b.known),
-			"run Sentinels on three hosts; they find each other only if they have the same `sentinel monitor` and `auth-pass`, and different `myid` lines",
+			j.fix("run `peer redis setup` on every host in the redis url",
+				"run Sentinels on three hosts; they find each other only if they have the same `sentinel monitor` and `auth-pass`, and different `myid` lines"),
 		}
 	case b.votes > b.known/2:
 		return Problem{

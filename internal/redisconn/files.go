@@ -1,4 +1,4 @@
-package backend
+package redisconn
 
 import (
 	"crypto/tls"
@@ -50,8 +50,8 @@ func (f *Files) Contents() Contents {
 	return f.last
 }
 
-// load reads the files, unless that was done before.
-func (f *Files) load(hasTLS bool) error {
+// Load reads the files, unless that was done before.
+func (f *Files) Load(hasTLS bool) error {
 	switch p := f.Paths; {
 	case f.loaded:
 		return nil
@@ -66,8 +66,8 @@ func (f *Files) load(hasTLS bool) error {
 	return err
 }
 
-// reload reads the regular files again, and returns the current contents. It ignores errors.
-func (f *Files) reload() Contents {
+// Reload reads the regular files again, and returns the current contents. It ignores errors.
+func (f *Files) Reload() Contents {
 	c := f.Contents()
 	_ = f.readInto(&c, func(path string) bool {
 		fi, err := os.Stat(path)
@@ -138,8 +138,8 @@ func (c *Contents) readPair(certPath, keyPath string) error {
 	return nil
 }
 
-// addTo sets the certificate authorities and the client certificate of t, if c has them.
-func (c Contents) addTo(t *tls.Config) {
+// AddTo sets the certificate authorities and the client certificate of t, if c has them.
+func (c Contents) AddTo(t *tls.Config) {
 	if c.CA != nil {
 		t.RootCAs = x509.NewCertPool()
 		t.RootCAs.AppendCertsFromPEM(c.CA)

@@ -1,4 +1,4 @@
-package backend
+package redisconn
 
 import (
 	"fmt"
@@ -37,10 +37,10 @@ func TestParseURL(t *testing.T) {
 
 		"redis+sentinel://a/m?sentinel_password=": "m of a:26379",
 	} {
-		opt, err := parseURL(raw)
+		opt, err := ParseURL(raw)
 		got := ""
 		if err == nil {
-			got = address(opt)
+			got = Address(opt)
 		}
 		leaksPassword := err == nil && strings.Contains(got, "secret")
 		if got != want || leaksPassword {
@@ -62,16 +62,16 @@ func TestPasswordInURLIsNeverShown(t *testing.T) {
 			password := "4711" + between + "Zebra"
 			for _, written := range []string{password, strings.ReplaceAll(url.QueryEscape(password), "+", "%20")} {
 				raw := fmt.Sprintf(form, written)
-				opt, err := parseURL(raw)
+				opt, err := ParseURL(raw)
 				shown, secret := RedactURL(raw)
 				if out := fmt.Sprint(shown, err); !secret || strings.Contains(out, "4711") || strings.Contains(out, "Zebra") {
-					t.Errorf("RedactURL(%s) = %q, %v and parseURL error = %v; want true, and no password in either text", raw, shown, secret, err)
+					t.Errorf("RedactURL(%s) = %q, %v and ParseURL error = %v; want true, and no password in either text", raw, shown, secret, err)
 				}
 				if err != nil && written != password {
-					t.Errorf("parseURL(%s) failed: %v", raw, err)
+					t.Errorf("ParseURL(%s) failed: %v", raw, err)
 				}
-				if err == nil && (address(opt) != addr || opt.Password+opt.SentinelPassword != password) {
-					t.Errorf("%s: parsed address = %s and password = %q, want those in the URL", raw, address(opt), opt.Password+opt.SentinelPassword)
+				if err == nil && (Address(opt) != addr || opt.Password+opt.SentinelPassword != password) {
+					t.Errorf("%s: parsed address = %s and password = %q, want those in the URL", raw, Address(opt), opt.Password+opt.SentinelPassword)
 				}
 			}
 		}
@@ -127,13 +127,13 @@ func TestParseURLAcceptsGoRedisURLs(t *testing.T) {
 		"redis://a:1?master_name=m&addr=b:2": "m of a:1,b:2",
 		"redis://s:t@a:1/3?master_name=m&username=u&password=p&replica_only=true": "m of a:1 db 3 login u:p sentinel s:t",
 	} {
-		opt, err := parseURL(raw)
+		opt, err := ParseURL(raw)
 		if err != nil {
-			t.Errorf("parseURL(%s) failed: %v", raw, err)
+			t.Errorf("ParseURL(%s) failed: %v", raw, err)
 			continue
 		}
 		var got strings.Builder
-		got.WriteString(address(opt))
+		got.WriteString(Address(opt))
 		for _, part := range []struct {
 			applies bool
 			text    string
@@ -166,8 +166,8 @@ func TestParseURLErrorNamesTheRejectedParameter(t *testing.T) {
 		"redis://a?sentinel_password=x":      "sentinel_password",
 		"redis+sentinel://a/m?master_name=n": "master_name",
 	} {
-		if _, err := parseURL(raw); !strings.Contains(fmt.Sprint(err), name) {
-			t.Errorf("%s: parseURL = %v, want an error about %s", raw, err, name)
+		if _, err := ParseURL(raw); !strings.Contains(fmt.Sprint(err), name) {
+			t.Errorf("%s: ParseURL = %v, want an error about %s", raw, err, name)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package backend
+package redisconn
 
 import (
 	"crypto/tls"
@@ -17,9 +17,9 @@ import (
 var errMalformed = errors.New(
 	"it is malformed: use redis://:PASSWORD@HOST:PORT, and in a password write # ? / % & ; and a space as %23 %3F %2F %25 %26 %3B and %20, or use a password file")
 
-// parseURL parses lockclient's Config.URL. Its errors contain no part of the URL that may be a
+// ParseURL parses lockclient's Config.URL. Its errors contain no part of the URL that may be a
 // password.
-func parseURL(raw string) (*redis.UniversalOptions, error) {
+func ParseURL(raw string) (*redis.UniversalOptions, error) {
 	raw, hosts := cutHosts(raw)
 	u, err := url.Parse(raw)
 	if err != nil {
@@ -101,7 +101,7 @@ var schemes = map[string]bool{"redis": false, "rediss": true, "valkey": false, "
 
 // RedactURL returns a URL without its passwords, and whether it had any.
 func RedactURL(raw string) (shown string, secret bool) {
-	if _, err := parseURL(raw); err != nil {
+	if _, err := ParseURL(raw); err != nil {
 		if passwordFreeURL().MatchString(raw) {
 			return raw, false
 		}
@@ -110,7 +110,7 @@ func RedactURL(raw string) (shown string, secret bool) {
 	rest, hosts := cutHosts(raw)
 	u, err := url.Parse(rest)
 	if err != nil {
-		return "(malformed, not shown)", true // cannot happen: parseURL has parsed it
+		return "(malformed, not shown)", true // cannot happen: ParseURL has parsed it
 	}
 	shown = u.Scheme + "://"
 	if u.User != nil {
@@ -175,20 +175,8 @@ func hostPort(host, port string) (string, error) {
 	return net.JoinHostPort(h, p), nil
 }
 
-// AddrAndDB returns the address of a Redis for display, and the number of its database. The address
-// is empty if the client does not reveal it, or if there is no client and the URL does not parse.
-func AddrAndDB(rdb redis.UniversalClient, raw string) (addr string, db int) {
-	if rdb != nil {
-		return userClientAddrAndDB(rdb)
-	}
-	if opt, err := parseURL(raw); err == nil {
-		return address(opt), opt.DB
-	}
-	return "", 0
-}
-
-// address returns the address of Redis for display.
-func address(opt *redis.UniversalOptions) string {
+// Address returns the address of Redis for display.
+func Address(opt *redis.UniversalOptions) string {
 	addrs := strings.Join(opt.Addrs, ",")
 	if opt.MasterName != "" {
 		return opt.MasterName + " of " + addrs

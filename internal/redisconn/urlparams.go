@@ -1,4 +1,4 @@
-package backend
+package redisconn
 
 import (
 	"errors"
@@ -33,7 +33,7 @@ func applyParameters(opt *redis.UniversalOptions, kind string, query url.Values)
 		value := values[len(values)-1] // the last value wins, as in go-redis
 		var err error
 		switch {
-		case name == "addr", name == masterName && kind == "": // parseURL has read them
+		case name == "addr", name == masterName && kind == "": // ParseURL has read them
 		case name == "db":
 			err = parseDB(opt, value)
 		case name == "skip_verify" && opt.TLSConfig != nil:
