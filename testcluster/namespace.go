@@ -21,6 +21,13 @@ import (
 // Redis is on a host of its own. It is a slow test, see package slow.
 func Namespaces(t *testing.T, scenario func(*World)) {
 	t.Helper()
+	w := &World{TB: t, Name: "namespaces", env: newNamespaces(t)}
+	w.shutDownAtCleanup()
+	scenario(w)
+}
+
+func newNamespaces(t *testing.T) *namespaces {
+	t.Helper()
 	slow.Test(t)
 	if os.Geteuid() != 0 {
 		testenv.Unavailable(t, "netns", "network namespaces need root")
@@ -36,9 +43,7 @@ func Namespaces(t *testing.T, scenario func(*World)) {
 	if err := ns.createBridge(); err != nil {
 		testenv.Unavailable(t, "netns", fmt.Sprintf("network namespaces do not work here: %v", err))
 	}
-	w := &World{TB: t, Name: "namespaces", env: ns}
-	w.shutDownAtCleanup()
-	scenario(w)
+	return ns
 }
 
 // worldCount counts the calls of [Namespaces] in this process, to make namespace names unique.
