@@ -32,7 +32,7 @@ func App() *cmdline.App {
 		servicesCommand(), watchCommand(), eventsCommand(), eventCommand(), rttCommand(), healthCommand(),
 		tagsCommand(), drainCommand(), undrainCommand(), joinCommand(), leaveCommand(), forgetCommand(),
 		lockCommand(), jobCommand(), electCommand(), handoverCommand(), shardsCommand(), locksCommand(), historyCommand(), unlockCommand(),
-		configCommand(), keygenCommand(), keyringCommand(), completionCommand(), manCommand(), versionCommand(), helpCommand(),
+		configCommand(), keygenCommand(), keyringCommand(), redisCommand(), completionCommand(), manCommand(), versionCommand(), helpCommand(),
 	)}
 }
 

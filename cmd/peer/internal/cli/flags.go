@@ -53,11 +53,15 @@ func settingFlags(paths ...string) []cmdline.Flag {
 		}
 		out = append(out, f)
 	}
-	return append(out, cmdline.Flag{
+	return append(out, configFlag())
+}
+
+func configFlag() cmdline.Flag {
+	return cmdline.Flag{
 		Name: "config", Kind: cmdline.Path,
 		Usage:  "read settings from `FILE` and the conf.d next to it (default: " + locate.DefaultConfigFile + " if it exists)",
 		EnvVar: "PEER_CONFIG", NotEmpty: true,
-	})
+	}
 }
 
 // clientRedisUsage describes --redis for the commands that can also use Redis through the agent.
