@@ -16,14 +16,17 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // The blocks under "Planned maintenance" in redis.md, in order.
 const (
-	sentinelSteps = iota
+	_ = iota // the command for Sentinel
 	clusterSteps
 	dnsSteps
 )
@@ -52,27 +55,27 @@ func TestPlannedSentinelFailoverFailsNoCall(t *testing.T) {
 	}
 }
 
-// Sentinel refuses to fail over without a replica. The script must then end the pause.
+// Sentinel cannot fail over without a replica, so no write may be held back.
 func TestPlannedSentinelFailoverResumesWritesIfRefused(t *testing.T) {
 	slow.Full(t)
 	primary := locktest.StartRedis(t)
 	primary.Need("6.2")
-	wantFailure(t, primary, withEndlessPause(sentinelScript(t, startSentinel(t, primary))), "Failover refused")
-	primary.Do("SET", "written", "yes")
+	wantFailure(t, primary, sentinelScript(t, startSentinel(t, primary)), "knows no connected replica")
+	wantWritesResumed(t, primary)
 }
 
-// The replica cannot be promoted. Whether Sentinel or the script gives up first, the pause must end.
+// The replica cannot be promoted. Whether Sentinel or the command gives up first, the pause must end.
 func TestPlannedSentinelFailoverResumesWritesIfStuck(t *testing.T) {
 	slow.Full(t)
-	for reason, failoverTimeout := range map[string]int{"Sentinel aborted": 3000, "Timed out": 180000} {
+	for reason, failoverTimeout := range map[string]int{"has aborted the failover": 3000, "has promoted no replica": 180000} {
 		t.Run(reason, func(t *testing.T) {
 			t.Parallel()
 			p := startFailoverSet(t)
 			p.primary.Need("6.2")
 			p.sentinel.Do("SENTINEL", "SET", "main", "failover-timeout", failoverTimeout)
 			p.replica.Do("ACL", "SETUSER", "default", "-slaveof", "-replicaof")
-			wantFailure(t, p.primary, withEndlessPause(sentinelScript(t, p.sentinel)), reason)
-			p.primary.Do("SET", "written", "yes")
+			wantFailure(t, p.primary, sentinelScript(t, p.sentinel), reason)
+			wantWritesResumed(t, p.primary)
 			wantRoles(t, p.primary, p.replica)
 		})
 	}
@@ -89,7 +92,6 @@ func TestPlannedMaintenanceRefusesTheWrongServer(t *testing.T) {
 	}{
 		{"Cluster", replicaScript(t, clusterSteps, cluster.next), "Cannot confirm", cluster.old, cluster.next, inCluster(t).old},
 		{"DNS", replicaScript(t, dnsSteps, p.replica), "ERR FAILOVER", p.primary, p.replica, locktest.StartRedis(t)},
-		{"Sentinel", sentinelScript(t, p.sentinel), "Cannot confirm", p.primary, p.replica, locktest.StartRedis(t)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			wantFailure(t, c.replica, c.script, c.reason)
@@ -152,7 +154,7 @@ func TestPlannedDNSSwitchKeepsOneHolder(t *testing.T) {
 func TestPlannedSwitchSavesTheNewRoles(t *testing.T) {
 	slow.Full(t)
 	forEachSwitch(t, func(t *testing.T, old, next *locktest.Server, script string) {
-		if output := wantSwitch(t, old, script); strings.Contains(output, "Warning") {
+		if output := wantSwitch(t, old, script); strings.Contains(output, "has not saved") {
 			t.Errorf("the script printed %q, want no warning", output)
 		}
 		crashAndRestart(t, next)
@@ -170,13 +172,13 @@ func TestPlannedSwitchWarnsIfARoleCannotBeSaved(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		unsaved := []string{"this server"}
-		if strings.HasSuffix(t.Name(), "/DNS") { // otherwise, Sentinel is in charge of the new primary
-			unsaved = append(unsaved, next.Addr)
+		unsaved := []string{"warning: Redis on " + old.Addr} // Sentinel is in charge of the new primary
+		if strings.HasSuffix(t.Name(), "/DNS") {
+			unsaved = []string{"Warning: this server", "Warning: " + next.Addr}
 		}
 		output := wantSwitch(t, old, script)
 		for _, server := range unsaved {
-			if want := "Warning: " + server + " has not saved its new role"; !strings.Contains(output, want) {
+			if want := server + " has not saved its new role"; !strings.Contains(output, want) {
 				t.Errorf("the script printed %q, want %q", output, want)
 			}
 		}
@@ -210,17 +212,23 @@ func portOf(s *locktest.Server) string {
 	return port
 }
 
-// sentinelScript returns the manual's script for sentinel, once sentinel has identified its primary.
+// sentinelScript returns the manual's command for sentinel, once sentinel has identified its primary.
 func sentinelScript(t *testing.T, sentinel *locktest.Server) string {
 	t.Helper()
 	sentinel.Await("run_id:", "SENTINEL", "INFO-CACHE", "main")
-	script := stepsIn(t, "redis.md", "Planned maintenance", 3)[sentinelSteps]
-	return strings.NewReplacer("26379", portOf(sentinel), "mymaster", "main").Replace(script)
+	command := strings.TrimSpace(stepsIn(t, "redis.md", "Planned maintenance", 3)[0])
+	return fmt.Sprintf("PEER_CONFIG=/dev/null PEER_REDIS_URL=redis+sentinel://%s/main %s --wait 20s 2>&1 && echo Switched",
+		sentinel.Addr, strings.Replace(command, "peer", testenv.Binary(t), 1))
 }
 
-// withEndlessPause changes script so that its pause cannot end by itself during a test.
-func withEndlessPause(script string) string {
-	return strings.Replace(script, "PAUSE 30000", "PAUSE 3600000", 1)
+// wantWritesResumed fails the test if a write is still paused.
+func wantWritesResumed(t *testing.T, s *locktest.Server) {
+	t.Helper()
+	rdb := redis.NewClient(&redis.Options{Addr: s.Addr, ReadTimeout: 10 * time.Second, MaxRetries: -1})
+	defer rdb.Close()
+	if err := rdb.Set(t.Context(), "written", "yes", 0).Err(); err != nil {
+		t.Errorf("a write after the failed switch = %v, want nil", err)
+	}
 }
 
 // replicaScript returns a block of "Planned maintenance" that switches to replica.

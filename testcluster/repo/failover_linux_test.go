@@ -13,8 +13,6 @@ import (
 	"github.com/peerhq/peer/testcluster/slow"
 )
 
-const redisPage = "cmd/peer/manual/redis.md"
-
 // jobPeriod is how often the hosts start their job, in seconds.
 const jobPeriod = 10
 
@@ -72,8 +70,7 @@ func TestSentinelRecipeKeepsLocksExclusive(t *testing.T) {
 		awaitReplicas(t, lan.machines[second])
 
 		leaders := readText(t, filepath.Join(lan.dir, "leader.tokens"))
-		script := regexp.MustCompile(`(?ms)^    \(\n      sentinel\(\).*?^    \)$`).FindString(readText(t, redisPage))
-		lan.machines[second].await(t, strings.ReplaceAll(script, "\n    ", "\n"))
+		lan.machines[second].await(t, "peer redis switch")
 		third := awaitPrimary(t, lan, second, second)
 		awaitReplicas(t, lan.machines[third])
 		awaitWork(t, lan, "a planned failover")
@@ -95,8 +92,8 @@ var settingsFile = regexp.MustCompile(`(?ms)(/etc/\S+) <<END\n.*?^END$`)
 // These hosts have neither apt nor systemd; .ci/scenario-hosts runs the page's commands.
 func startWithSentinel(t *testing.T, lan *lan) {
 	files := settingsFile.FindAllString(readText(t, "cmd/peer/manual/start.md"), -1)
-	if len(files) != 4 {
-		t.Fatalf("start.md writes %d settings files, want two for peer, one for Redis and one for Sentinel", len(files))
+	if len(files) != 3 {
+		t.Fatalf("start.md writes %d settings files, want two for peer and one for Sentinel", len(files))
 	}
 	lan.machines[workstation].run(t, "go build -o peer ./cmd/peer; ./peer keygen -o gossip.key")
 	for _, name := range hostNames {
@@ -105,16 +102,20 @@ func startWithSentinel(t *testing.T, lan *lan) {
 			mkdir -p /etc/peer/conf.d /etc/redis /var/lib/peer /var/log/redis
 			cp ../workstation/peer /usr/local/bin/
 			cp -p ../workstation/gossip.key /var/lib/peer/
-			primary=10.0.0.1 password=secret
+			password=secret
 			export REDISCLI_AUTH=$password
-			(umask 077; echo $password | tee /var/lib/peer/{redis,sentinel}.key)
+			(umask 077; echo $password >/var/lib/peer/redis.key)
+			echo 'bind 127.0.0.1' >/etc/redis/redis.conf
 			echo 'data_dir: /var/lib/peer' >/etc/peer/peer.yaml`)
 		for _, file := range files {
 			host.run(t, "cat >"+file)
 		}
 		host.run(t, `redis-server /etc/redis/redis.conf --daemonize yes
-			redis-server /etc/redis/sentinel.conf --sentinel --daemonize yes
-			peer agent >peer.log 2>&1 &`)
+			redis-server /etc/redis/sentinel.conf --sentinel --daemonize yes`)
+	}
+	for _, name := range hostNames {
+		lan.machines[name].await(t, "peer redis setup --wait 1s")
+		lan.machines[name].run(t, "peer agent >peer.log 2>&1 &")
 	}
 	for _, name := range hostNames {
 		lan.machines[name].await(t, "peer health --ready")
