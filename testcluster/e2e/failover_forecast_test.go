@@ -98,12 +98,13 @@ func TestLostRedundancyReachesTheOperatorWithinAMinute(t *testing.T) {
 			change       func()
 			code, metric string
 			text         string // on the page and in the diagnosis
+			headline     string // of the page
 		}{
-			{"healthy", func() {}, "", "1", ""},
-			{"a host was replaced", func() { stale.Store(true) }, "redis_no_failover", "0", "SENTINEL RESET main"},
-			{"the Sentinels were reset", func() { stale.Store(false) }, "", "1", ""},
-			{"a replica is lost", func() { replication.SetReplicas(1) }, "redis_replication", "0", "only 2 of 3"},
-			{"it is back", func() { replication.SetReplicas(2) }, "", "1", ""},
+			{"healthy", func() {}, "", "1", "", "runs alone"},
+			{"a host was replaced", func() { stale.Store(true) }, "redis_no_failover", "0", "SENTINEL RESET main", "but Redis may be unable to fail over"},
+			{"the Sentinels were reset", func() { stale.Store(false) }, "", "1", "", "runs alone"},
+			{"a replica is lost", func() { replication.SetReplicas(1) }, "redis_replication", "0", "only 2 of 3", "but a Redis server is missing"},
+			{"it is back", func() { replication.SetReplicas(2) }, "", "1", "", "runs alone"},
 		} {
 			step.change()
 			w.Sleep(time.Minute)
@@ -115,6 +116,9 @@ func TestLostRedundancyReachesTheOperatorWithinAMinute(t *testing.T) {
 			}
 			if !strings.Contains(v.text, step.text) || !strings.Contains(statusPage(w, a), step.text) {
 				w.Errorf("%s: the page or the diagnosis lacks %q: %s", step.name, step.text, v.text)
+			}
+			if !strings.Contains(statusPage(w, a), step.headline) {
+				w.Errorf("%s: the page's headline lacks %q", step.name, step.headline)
 			}
 		}
 	})
