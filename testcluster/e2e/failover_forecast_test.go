@@ -104,7 +104,8 @@ func TestLostRedundancyReachesTheOperatorWithinAMinute(t *testing.T) {
 			{"a host was replaced", func() { stale.Store(true) }, "redis_no_failover", "0", "SENTINEL RESET main", "but Redis may be unable to fail over"},
 			{"the Sentinels were reset", func() { stale.Store(false) }, "", "1", "", "runs alone"},
 			{"a replica is lost", func() { replication.SetReplicas(1) }, "redis_replication", "0", "only 2 of 3", "but a Redis server is missing"},
-			{"it is back", func() { replication.SetReplicas(2) }, "", "1", "", "runs alone"},
+			{"there is a fourth server", func() { replication.SetReplicas(3) }, "majority_too_low", "0", "if this lasts", "but Redis has too many servers"},
+			{"there are three again", func() { replication.SetReplicas(2) }, "", "1", "", "runs alone"},
 		} {
 			step.change()
 			w.Sleep(time.Minute)

@@ -21,13 +21,13 @@ func FailoverWarning(f lockclient.Forecast) (api.Warning, bool) {
 	}, true
 }
 
-// Redundancy reports whether locks would survive the loss of one host, given the warnings about a Redis
-// that works, and its forecast. known is false if nothing shows the answer, as with one server.
+// Redundancy reports whether locks would survive the loss of one host, and stay exclusive, given the
+// warnings about a Redis that works, and its forecast. known is false if nothing shows the answer, as with one server.
 func Redundancy(warnings []api.Warning, f lockclient.Forecast) (redundant, known bool) {
-	lacksSpare := func(w api.Warning) bool {
-		return w.Code == warning.RedisNoFailover || w.Code == warning.RedisReplication
+	isUnsafe := func(w api.Warning) bool {
+		return w.Code == warning.RedisNoFailover || w.Code == warning.RedisReplication || w.Code == warning.MajorityTooLow
 	}
-	if slices.ContainsFunc(warnings, lacksSpare) {
+	if slices.ContainsFunc(warnings, isUnsafe) {
 		return false, true
 	}
 	return f.Survives, f.Survives

@@ -83,7 +83,8 @@ func (s State) ServerWarning() (api.Warning, bool) {
 			Code: warning.MajorityTooLow,
 			Text: fmt.Sprintf("Redis has %d servers, but redis.majority_of is %d, so two processes may hold the same lock after a failover",
 				responding, s.Servers),
-			Fix: fmt.Sprintf("set redis.majority_of to %d on every host and restart the agents, or remove the extra replicas", responding),
+			Fix: "wait a minute, because a replica with a new address counts twice at first; if this lasts, remove the extra replicas, " +
+				fmt.Sprintf("or set redis.majority_of to %d on every host and restart the agents", responding),
 		}, true
 	case responding < s.Servers && responding <= smallestMajority:
 		return api.Warning{

@@ -354,7 +354,7 @@ tests:
         exp_alerts: &notRedundant
           - exp_labels: {severity: warning, cluster: east}
             exp_annotations:
-              summary: "Cluster east: locks would not survive the loss of one Redis host. Run peer doctor."
+              summary: "Cluster east: locks would not survive the loss of one Redis host, or Redis has too many servers. Run peer doctor."
               runbook: peer help alerts
               runbook_url: https://github.com/peerhq/peer/blob/main/cmd/peer/manual/alerts.md#peerredisnotredundant
       - {eval_time: 25m, alertname: PeerRedisNotRedundant}
