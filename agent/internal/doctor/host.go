@@ -184,7 +184,7 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	case errors.As(err, &u):
 		d.redisUnavailable = true
 		d.addFinding("redis", warning.ForRedis(string(u.Cause)),
-			fmt.Sprintf("locks do not work at %s: %v", u.Addr, text.OneLine(u.Err)), cmp.Or(u.Fix, "check the Redis log; see `peer help redis`"))
+			fmt.Sprintf("locks do not work at %s: %v", u.Addr, text.OneLine(u.Err)), d.fixFor(u))
 		return
 	case errors.Is(err, lockclient.ErrNotReplicated):
 		d.addFinding("redis", warning.RedisReplication, fmt.Sprintf("locks cannot be granted: redis.wait_replicas is %d, but fewer replicas respond",
@@ -230,6 +230,15 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 		d.noteDataLoss(c, s)
 	}
 	d.checkFailover(c.MajorityOf, forecast)
+}
+
+// fixFor returns the advice for an error of the doctor's own client.
+func (d *diagnosis) fixFor(u *lockclient.UnavailableError) string {
+	known, ok := errors.AsType[*lockclient.UnavailableError](d.agentRedisError)
+	if ok && known.Addr == u.Addr && known.Cause == u.Cause && u.Cause == lockclient.CauseRefused {
+		return known.Fix
+	}
+	return cmp.Or(u.Fix, "check the Redis log; see `peer help redis`")
 }
 
 // skipsVerification reports whether a URL of Redis turns off the check of the server's certificate.

@@ -21,6 +21,8 @@ const (
 	// services point a DNS name at a new server in a failover or an upgrade, and the old server may
 	// go on granting locks.
 	lookupInterval = 10 * time.Second
+	// maxReached bounds dialer.reached. It is the recommended limit for the nodes of a Cluster.
+	maxReached = 1000
 )
 
 // A dialer opens the connections of a client that was made from a URL, and can close them.
@@ -33,6 +35,7 @@ type dialer struct {
 
 	mu      sync.Mutex
 	sockets map[*socket]bool
+	reached map[string]bool // the addresses that have accepted a connection
 }
 
 // A target describes a connection to dial.
@@ -100,8 +103,9 @@ func (d *dialer) open(ctx context.Context, to target) (net.Conn, error) {
 	defer cancel()
 	raw, err := dialAny(ctx, d.cfg.Dial, to.network, addrs)
 	if err != nil {
-		return nil, &dialError{addr: to.addr, announcer: to.announcer, err: err}
+		return nil, &dialError{addr: to.addr, announcer: to.announcer, reached: d.hasReached(to.addr), err: err}
 	}
+	d.markReached(to.addr)
 	s := &socket{Conn: raw, dialer: d, server: to.server}
 	s.host, _, _ = net.SplitHostPort(to.addr)
 	contexts := []context.Context{d.lifetime, to.lifetime}
@@ -123,6 +127,21 @@ func (d *dialer) open(ctx context.Context, to target) (net.Conn, error) {
 		return nil, &dialError{addr: to.addr, handshake: true, err: err}
 	}
 	return &pooledConn{Conn: secure, socket: s, target: to}, nil
+}
+
+func (d *dialer) markReached(addr string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.reached == nil || len(d.reached) > maxReached {
+		d.reached = map[string]bool{}
+	}
+	d.reached[addr] = true
+}
+
+func (d *dialer) hasReached(addr string) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.reached[addr]
 }
 
 // add registers s, and closes it when any of the contexts is done.

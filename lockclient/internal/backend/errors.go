@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -54,6 +55,7 @@ type Error struct {
 	Err    error
 
 	text        string // replaces the message of Err; may be empty
+	bindHint    string // the end of Fix, if that advises changing the server's `bind`
 	replied     bool   // Redis has answered with an error
 	notExecuted bool   // the command certainly did not run
 	broken      bool   // a connection that had worked broke, so a new one may work
@@ -110,7 +112,8 @@ func classifyError(addr string, err error) error {
 	case neterr.Refused(err):
 		e.Cause = CauseRefused
 		e.text = "nothing is listening on that address"
-		e.Fix = "is redis-server running there?" + bindHint(addr)
+		e.Fix = "is redis-server running there?"
+		e.addBindHint(" If so, add this address to its `bind` setting, which by default allows only loopback")
 		e.notExecuted = true
 	case errors.Is(err, os.ErrNotExist):
 		e.Cause = CauseRefused
@@ -151,14 +154,17 @@ func classifyError(addr string, err error) error {
 	return e
 }
 
-// bindHint follows the advice for a connection to addr that was refused.
-func bindHint(addr string) string {
-	_, _, err := net.SplitHostPort(addr)
-	if err != nil || failover.IsLoopback(addr) {
-		return ""
+// addBindHint appends hint to the advice for a refused connection, unless the address is a local one.
+func (e *Error) addBindHint(hint string) {
+	if _, _, err := net.SplitHostPort(e.Addr); err == nil && !failover.IsLoopback(e.Addr) {
+		e.bindHint = hint
+		e.Fix += hint
 	}
-	return " If so, add this address to its `bind` setting, which by default allows only loopback"
 }
+
+// dropBindHint is for an address that has answered before. That server has most likely stopped, and the
+// hint would invite opening it wider during an outage.
+func (e *Error) dropBindHint() { e.Fix = strings.TrimSuffix(e.Fix, e.bindHint) }
 
 // sentinelsAnnounce is the dialError.announcer of a server that the Sentinels have named.
 const sentinelsAnnounce = "the Sentinels announce"
@@ -183,6 +189,7 @@ type dialError struct {
 	addr      string
 	announcer string // such as "the Cluster announces"; empty if addr is in the URL
 	handshake bool   // the TLS handshake failed
+	reached   bool   // addr has accepted an earlier connection
 	err       error
 }
 
@@ -202,8 +209,8 @@ func (d *dialError) classify() error {
 	case e.replied, e.Fix == dnsFix, neterr.AddrNotAvailable(d.err):
 	case !d.handshake && d.announcer != "":
 		e.Fix = d.announcer + " this address: it must be up, and reachable from this host"
-		if e.Cause == CauseRefused && bindHint(d.addr) != "" {
-			e.Fix += ", and its `bind` setting must include this address"
+		if e.Cause == CauseRefused {
+			e.addBindHint(", and its `bind` setting must include this address")
 		}
 		if d.announcer == sentinelsAnnounce {
 			e.Fix += loopbackHint(d.addr)
@@ -221,6 +228,9 @@ func (d *dialError) classify() error {
 		e.Fix = "check that both sides speak TLS and trust the certificate"
 	default:
 		e.Fix += "; does it speak TLS there?"
+	}
+	if d.reached {
+		e.dropBindHint()
 	}
 	if d.handshake && !e.replied {
 		e.text = "tls handshake: " + e.Err.Error()

@@ -374,7 +374,7 @@ func sentinelError(addr string, err error) error {
 	case e.Cause == CauseCommand:
 		e.Fix = "list Sentinels in the redis url, or write redis:// in it"
 	case e.Cause == CauseRefused:
-		e.Fix = "is a Sentinel running there?" + bindHint(addr)
+		e.Fix = strings.Replace(e.Fix, "redis-server", "a Sentinel", 1)
 	}
 	return e
 }

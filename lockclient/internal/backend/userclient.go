@@ -135,8 +135,12 @@ func userClientAddrAndDB(rdb redis.UniversalClient) (addr string, db int) {
 func (b *Backend) classifyError(addr string, err error) error {
 	if b.cfg.Redis == nil || !errors.Is(err, redis.ErrClosed) {
 		err = classifyError(addr, err)
-		if e, ok := errors.AsType[*Error](err); ok && e.Fix == timeoutFix {
+		switch e, ok := errors.AsType[*Error](err); {
+		case !ok:
+		case e.Fix == timeoutFix:
 			e.Fix = b.TimeoutFix()
+		case b.cfg.Redis != nil && b.lastRoundTrip.Load() > 0: // the dialer does not see this client's connections
+			e.dropBindHint()
 		}
 		return err
 	}
