@@ -14,12 +14,18 @@ import (
 // Sentinels report. See Config.OnForecast.
 //
 // If Survives is false and Problem is empty, the answer is unknown. That includes a failover in
-// progress, and a primary that lacks replicas for Config.MajorityOf, which Term shows.
+// progress, servers that all have one address, and a primary that lacks replicas for Config.MajorityOf,
+// which Term shows.
 type Forecast struct {
 	Primary  string // the address that the Sentinels name; empty if none has answered
 	Survives bool
 	// Problem says why locks would not return, and Fix what to do about it.
 	Problem, Fix string
+	// Guessed is true if there is a Problem only in case a Sentinel shares the primary's host under
+	// another address, as pods can.
+	Guessed bool
+	// Missing names each server that does not follow the primary, and says what to do about it.
+	Missing []string
 	// Conflict is set if the Sentinels name different primaries, or a loopback address. It includes
 	// its fix.
 	Conflict string
@@ -55,6 +61,10 @@ func (c *Client) examineFailover(ctx context.Context) failover.Survey {
 	if replicas := failover.Promotable(survey); len(replicas) > 0 {
 		survey.Trials = c.store.TryReplicas(ctx, replicas, backend.Command(rights))
 	}
+	survey.Servers = c.cfg.MajorityOf
+	if addrs := failover.Unaccounted(survey); len(addrs) > 0 {
+		survey.Strays = c.store.FindStrays(ctx, addrs)
+	}
 	return survey
 }
 
@@ -62,5 +72,8 @@ func (c *Client) judge(survey failover.Survey, term Term) Forecast {
 	survey.Servers = c.cfg.MajorityOf
 	survey.Connected = term.Replicas
 	v := failover.Judge(survey)
-	return Forecast{Primary: survey.Primary, Survives: v.Survives, Problem: v.Reason, Fix: v.Fix, Conflict: v.Conflict, Notes: v.Notes}
+	return Forecast{
+		Primary: survey.Primary, Survives: v.Survives, Problem: v.Reason, Fix: v.Fix, Guessed: v.Guessed,
+		Missing: v.Missing, Conflict: v.Conflict, Notes: v.Notes,
+	}
 }

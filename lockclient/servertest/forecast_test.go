@@ -62,7 +62,10 @@ func TestMajorityForecastNamesEachMistake(t *testing.T) {
 		if !a.server.Since(mistake.since) {
 			continue
 		}
-		await("before "+mistake.name+", locks survive", func() bool { return forecast.Survives && forecast.Primary == a.addr && len(forecast.Notes) == 0 })
+		// All servers announce 127.0.0.1, so the best forecast is the note that a failover would work.
+		await("before "+mistake.name+", a failover would work", func() bool {
+			return forecast.Primary == a.addr && len(forecast.Notes) == 1 && strings.Contains(forecast.Notes[0], "locks would return if the primary died")
+		})
 		mistake.make()
 		await("the forecast says that "+mistake.name, func() bool { return !forecast.Survives && strings.Contains(forecast.Problem, mistake.want) })
 		if mistake.undo != nil {

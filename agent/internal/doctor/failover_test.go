@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/lockclient"
 )
@@ -32,6 +33,40 @@ func TestMissingFailoverIsAProblemOnlyWithThreeServers(t *testing.T) {
 		if len(d.Findings) != tt.findings || attention != tt.attention {
 			t.Errorf("with %d servers and %+v: findings = %v, notes = %v; want %d findings and %d notes that need attention",
 				tt.servers, tt.forecast, d.Findings, d.Notes, tt.findings, tt.attention)
+		}
+	}
+}
+
+func TestFindingNamesTheMissingServerOrTheConnectedOnes(t *testing.T) {
+	s := lockclient.Server{Term: lockclient.Term{Began: time.Now().Add(-time.Hour), Replicas: 1}, Replicas: []lockclient.Replica{{Addr: "b:6379"}}}
+	for want, forecast := range map[string]lockclient.Forecast{
+		"c:6379 does not respond": {Missing: []string{"c:6379 does not respond"}},
+		"is connected to b:6379":  {},
+	} {
+		d := new(diagnosis)
+		d.checkMajority(3, s, forecast)
+		if got := fmt.Sprint(d.Findings); !strings.Contains(got, want) {
+			t.Errorf("findings = %s, want %q", got, want)
+		}
+	}
+}
+
+func TestGuessedProblemSaysMightNot(t *testing.T) {
+	for guessed, want := range map[bool]string{false: "would not return", true: "might not return"} {
+		d := new(diagnosis)
+		d.checkFailover(3, lockclient.Forecast{Problem: "too few votes", Guessed: guessed})
+		if got := fmt.Sprint(d.Findings); !strings.Contains(got, want) {
+			t.Errorf("findings = %s, want %q", got, want)
+		}
+	}
+}
+
+func TestDoctorRepeatsTheAgentsAdviceForAStoppedRedis(t *testing.T) {
+	d := diagnosis{agentRedisError: &lockclient.UnavailableError{Addr: "a:6379", Cause: lockclient.CauseRefused, Fix: "start it"}}
+	for addr, want := range map[string]string{"a:6379": "start it", "b:6379": "check bind"} {
+		got := d.fixFor(&lockclient.UnavailableError{Addr: addr, Cause: lockclient.CauseRefused, Fix: "check bind"}, lockclient.Forecast{})
+		if got != want {
+			t.Errorf("the fix for %s = %q, want %q", addr, got, want)
 		}
 	}
 }

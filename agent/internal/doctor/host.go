@@ -184,7 +184,7 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	case errors.As(err, &u):
 		d.redisUnavailable = true
 		d.addFinding("redis", warning.ForRedis(string(u.Cause)),
-			fmt.Sprintf("locks do not work at %s: %v", u.Addr, text.OneLine(u.Err)), d.fixFor(u))
+			fmt.Sprintf("locks do not work at %s: %v", u.Addr, text.OneLine(u.Err)), d.fixFor(u, forecast))
 		return
 	case errors.Is(err, lockclient.ErrNotReplicated):
 		d.addFinding("redis", warning.RedisReplication, fmt.Sprintf("locks cannot be granted: redis.wait_replicas is %d, but fewer replicas respond",
@@ -225,7 +225,7 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 		d.addNote("redis", "eviction and replication are not checked: the Redis user is not allowed to run INFO (add +info to its ACL)")
 	}
 	if c.MajorityOf > 0 {
-		d.checkMajority(c.MajorityOf, s)
+		d.checkMajority(c.MajorityOf, s, forecast)
 	} else {
 		d.noteDataLoss(c, s)
 	}
@@ -233,7 +233,10 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 }
 
 // fixFor returns the advice for an error of the doctor's own client.
-func (d *diagnosis) fixFor(u *lockclient.UnavailableError) string {
+func (d *diagnosis) fixFor(u *lockclient.UnavailableError, f lockclient.Forecast) string {
+	if errors.Is(u, lockclient.ErrNotReplicated) && len(f.Missing) > 0 {
+		return strings.Join(f.Missing, "; ")
+	}
 	known, ok := errors.AsType[*lockclient.UnavailableError](d.agentRedisError)
 	if ok && known.Addr == u.Addr && known.Cause == u.Cause && u.Cause == lockclient.CauseRefused {
 		return known.Fix

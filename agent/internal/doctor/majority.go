@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/majority"
@@ -18,7 +19,7 @@ var majorityWarningCodes = []string{
 }
 
 // checkMajority reports on a working Redis that is used with redis.majority_of.
-func (d *diagnosis) checkMajority(servers int, s lockclient.Server) {
+func (d *diagnosis) checkMajority(servers int, s lockclient.Server, f lockclient.Forecast) {
 	state := majority.StateOf(servers, s.Term)
 	if w, ok := state.PauseWarning(); ok {
 		d.addNote("redis", "%s; %s", w.Text, w.Fix)
@@ -26,12 +27,28 @@ func (d *diagnosis) checkMajority(servers int, s lockclient.Server) {
 	if listed := len(s.Replicas); listed >= servers { // a silent replica can still be promoted
 		state.Replicas = listed
 	}
-	if w, ok := state.ServerWarning(); ok {
-		d.addFinding("redis", w.Code, w.Text, w.Fix)
+	switch w, ok := state.ServerWarning(); {
+	case !ok:
+	case w.Code == warning.RedisReplication && len(f.Missing) > 0:
+		d.addFinding("redis", w.Code, w.Text, strings.Join(f.Missing, "; "))
+	default:
+		d.addFinding("redis", w.Code, w.Text+describeReplicas(s.Replicas), w.Fix)
 	}
 	if servers == 2 {
 		d.addNote("redis", "redis.majority_of is 2, so locks stop while either server is down: add a third server, and set it to 3")
 	}
+}
+
+// describeReplicas returns a clause that lists the connected replicas, or "" if there are none.
+func describeReplicas(replicas []lockclient.Replica) string {
+	var addrs []string
+	for _, r := range replicas {
+		addrs = append(addrs, r.Addr)
+	}
+	if len(addrs) == 0 {
+		return ""
+	}
+	return "; the primary is connected to " + strings.Join(addrs, ", ")
 }
 
 // checkFailover reports the forecast for a working Redis. A user who has set redis.majority_of for three

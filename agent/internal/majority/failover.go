@@ -14,9 +14,13 @@ func FailoverWarning(f lockclient.Forecast) (api.Warning, bool) {
 	if f.Problem == "" {
 		return api.Warning{}, false
 	}
+	outcome := "locks would not return"
+	if f.Guessed {
+		outcome = "locks might not return"
+	}
 	return api.Warning{
 		Code: warning.RedisNoFailover,
-		Text: "locks would not return if the host of the Redis primary " + f.Primary + " died: " + f.Problem,
+		Text: outcome + " if the host of the Redis primary " + f.Primary + " died: " + f.Problem,
 		Fix:  f.Fix,
 	}, true
 }

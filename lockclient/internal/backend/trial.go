@@ -36,6 +36,23 @@ func (b *Backend) TryReplicas(ctx context.Context, addrs []string, rights Comman
 	return trials
 }
 
+// FindStrays returns those of addrs at which a primary runs, other than the current one. HasSentinels must
+// be true.
+func (b *Backend) FindStrays(ctx context.Context, addrs []string) []string {
+	current, _ := b.Info(ctx)
+	strays := make([]string, len(addrs))
+	inParallel(ctx, b, strays, func(ctx context.Context, i int, _ string) string {
+		rdb := b.clientFor(addrs[i])
+		defer rdb.Close()
+		info := rdb.Info(ctx).Val()
+		if current == "" || infoField(info, "role") != "master" || infoField(info, "run_id") == infoField(current, "run_id") {
+			return ""
+		}
+		return addrs[i]
+	})
+	return slices.DeleteFunc(strays, func(addr string) bool { return addr == "" })
+}
+
 // clientFor returns a client with the primary's credentials for the server at addr.
 func (b *Backend) clientFor(addr string) *redis.Client {
 	opt := b.sentinels.serverOptions

@@ -11,7 +11,9 @@ import (
 type Verdict struct {
 	Survives bool
 	Problem
+	Guessed  bool     // the Problem exists only if a Sentinel shares the primary's host under another address
 	Conflict string   // the Sentinels name different primaries, or one that differs from host to host
+	Missing  []string // the servers that do not follow the primary, each with its fix
 	Notes    []string // what was not checked, and why
 }
 
@@ -25,6 +27,8 @@ type judge struct {
 	// lostHost is the primary's host. It is empty if all servers and Sentinels share it, as on a
 	// developer's machine or behind one NAT, where addresses do not tell hosts apart.
 	lostHost string
+	// sharesNoHost drops the cautious guess that a Sentinel dies with the primary in any case.
+	sharesNoHost bool
 }
 
 // Judge returns the Verdict on s.
@@ -33,7 +37,22 @@ func Judge(s Survey) Verdict {
 		return Verdict{}
 	}
 	j := newJudge(s)
-	v := Verdict{Conflict: j.conflict()}
+	v := j.verdict()
+	if v.Reason != "" {
+		j.sharesNoHost = true
+		v.Guessed = j.verdict().Reason == ""
+	}
+	if v.Survives && j.lostHost == "" {
+		v.Survives = false
+		v.Notes = append(v.Notes, "all servers and Sentinels have the same address: locks would return if the primary died, but not if they all share its host")
+	}
+	v.Conflict = j.conflict()
+	v.Missing = j.missing()
+	return v
+}
+
+// verdict returns the parts of the Verdict that say whether a failover would succeed.
+func (j judge) verdict() (v Verdict) {
 	candidates := j.candidates()
 	switch {
 	case j.isLone():
@@ -41,7 +60,7 @@ func Judge(s Survey) Verdict {
 		return v
 	case j.isFailingOver():
 		return v
-	case slices.ContainsFunc(s.Sentinels, func(s Sentinel) bool { return s.Primary != "" && (s.Master == nil || s.Others == nil) }):
+	case slices.ContainsFunc(j.Sentinels, func(s Sentinel) bool { return s.Primary != "" && (s.Master == nil || s.Others == nil) }):
 		v.Notes = append(v.Notes, "the Sentinels are not checked: add +sentinel|master and +sentinel|sentinels to the ACL of their user")
 		return v
 	}
@@ -117,12 +136,16 @@ func (j judge) listed() []Sentinel {
 // fix returns withCommand if `peer redis` can manage these servers, and otherwise byHand. The command needs a
 // Sentinel in the URL for each server, on the same host, and the packages' port.
 func (j judge) fix(withCommand, byHand string) string {
-	listed := j.listed()
-	besidePrimary := slices.ContainsFunc(listed, func(s Sentinel) bool { return j.isLost(s.Addr) })
-	if !j.NeedsManualSetup && len(listed) == j.Servers && besidePrimary && strings.HasSuffix(j.Primary, ":6379") {
+	if !j.NeedsManualSetup && j.hasSentinelPerServer() && strings.HasSuffix(j.Primary, ":6379") {
 		return withCommand
 	}
 	return byHand
+}
+
+// hasSentinelPerServer reports whether the URL seems to list the hosts of the servers.
+func (j judge) hasSentinelPerServer() bool {
+	listed := j.listed()
+	return len(listed) == j.Servers && slices.ContainsFunc(listed, func(s Sentinel) bool { return j.isLost(s.Addr) })
 }
 
 // isLone reports whether the user has chosen to run a single Sentinel.

@@ -121,7 +121,7 @@ func TestJudgeFollowsSentinelsRules(t *testing.T) {
 		"three hosts":                   {trio(), survives},
 		"four Sentinels":                {sentinelsOn(1, 2, 3, 4), survives},
 		"Sentinels on other hosts":      {sentinelsOn(4, 5, 6), survives},
-		"all on one machine":            {oneMachine(), survives},
+		"all on one machine":            {oneMachine(), unknown},
 		"unequal priorities":            {trio().set("slave-priority", "0", replicaOn(3)), survives},
 		"one of five Sentinels is down": {sentinelsOn(1, 2, 3, 4, 5).stop(sentinelOn(3)), survives},
 		"the primary's own is down":     {trio().stop(sentinelOn(1)), survives},
@@ -227,5 +227,53 @@ func TestPromotableOmitsReplicasThatSentinelWouldSkip(t *testing.T) {
 	s := newSite(on(sentinelOn, 1, 2, 3), on(replicaOn, 2, 3, 4)).set("slave-priority", "0", replicaOn(2)).set("flags", "s_down", replicaOn(4))
 	if got, want := Promotable(s.Survey), on(replicaOn, 3); !slices.Equal(got, want) {
 		t.Errorf("Promotable = %v, want %v", got, want)
+	}
+}
+
+func TestProblemIsGuessedOnlyIfItRestsOnASharedHost(t *testing.T) {
+	for name, tt := range map[string]struct {
+		site *site
+		want bool
+	}{
+		"one Sentinel is down, another is beside the primary": {trio().stop(sentinelOn(3)), false},
+		"one of three on other hosts is down":                 {sentinelsOn(4, 5, 6).stop(sentinelOn(6)), true},
+		"two of them are down":                                {sentinelsOn(4, 5, 6).stop(sentinelOn(5)).stop(sentinelOn(6)), false},
+		"one is down, and no replica may be promoted": {
+			sentinelsOn(4, 5, 6).stop(sentinelOn(6)).set("slave-priority", "0", on(replicaOn, 2, 3)...), false,
+		},
+	} {
+		if v := Judge(tt.site.Survey); v.Reason == "" || v.Guessed != tt.want {
+			t.Errorf("%s: problem = %q, Guessed = %v; want a problem and %v", name, v.Reason, v.Guessed, tt.want)
+		}
+	}
+}
+
+func TestMissingNamesEachServerWithItsFault(t *testing.T) {
+	for want, s := range map[string]*site{
+		"":                                       trio(),
+		"10.0.0.3:6379 does not respond":         trio().set("flags", "s_down", replicaOn(3)),
+		"10.0.0.3:6379 cannot sync":              trio().set("master-link-status", "err", replicaOn(3)),
+		"10.0.0.2:6379 is a former primary":      trio().set("role-reported", "master", replicaOn(2)),
+		"10.0.0.4:6379 runs as a second primary": trio().with(func(s *Survey) { s.Strays = on(replicaOn, 4) }),
+	} {
+		got := Judge(s.Survey).Missing
+		if len(got) != min(len(want), 1) || !strings.HasPrefix(strings.Join(got, ""), want) {
+			t.Errorf("Missing = %q, want only %q", got, want)
+		}
+	}
+}
+
+func TestUnaccountedFindsTheHostWhoseAddressHasChanged(t *testing.T) {
+	for name, tt := range map[string]struct {
+		site *site
+		want []string
+	}{
+		"healthy":                  {trio(), nil},
+		"host 3 has become host 4": {sentinelsOn(1, 2, 4).set("flags", "s_down", replicaOn(3)), on(replicaOn, 4)},
+		"Sentinels on other hosts": {sentinelsOn(4, 5, 6), nil},
+	} {
+		if got := Unaccounted(tt.site.Survey); !slices.Equal(got, tt.want) {
+			t.Errorf("%s: Unaccounted = %v, want %v", name, got, tt.want)
+		}
 	}
 }

@@ -31,7 +31,8 @@ type Survey struct {
 	Servers   int // the client's MajorityOf
 	Connected int // the replicas that respond to the primary; set only with Servers
 
-	Trials []Trial // empty unless the replicas were tested
+	Trials []Trial  // empty unless the replicas were tested
+	Strays []string // those of Unaccounted that run as a primary of their own; empty unless they were tested
 }
 
 // A Sentinel is one Sentinel's answer. Only Addr and Listed are set if it gave none.

@@ -37,7 +37,7 @@ func (j judge) ballotOf(s Sentinel) ballot {
 	case j.isLost(s.Addr):
 		b.lost = append(b.lost, s.Addr)
 		b.votes--
-	case len(b.lost) == 0: // one may share the primary's machine under another address, as pods do
+	case len(b.lost) == 0 && !j.sharesNoHost: // one may share the primary's machine under another address, as pods do
 		b.votes--
 	}
 	return b
@@ -58,6 +58,9 @@ func (j judge) checkVotes(s Sentinel) Problem {
 		return Problem{}
 	}
 	count := fmt.Sprintf("%d of the %d votes that a failover needs would remain", b.votes, b.needed())
+	if len(b.lost) == 0 {
+		count += " if one Sentinel died with it"
+	}
 	switch {
 	case len(b.astray) > 0:
 		return Problem{
