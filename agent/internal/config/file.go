@@ -144,8 +144,8 @@ func (l *loader) checkSecretsPrivate(file string) error {
 		}
 		if _, hasSecret := s.Redact(l.value(s.Path).String()); hasSecret {
 			errs = append(errs, &Mistake{Path: s.Path, At: at, Err: fmt.Errorf(
-				"it has a password, and others may read this file (mode %04o): %s, or put the password into a separate file",
-				fi.Mode().Perm(), hint.Line("chmod 600 %s", file))})
+				"it has a password, and others may read this file (mode %04o): %s, or %s",
+				fi.Mode().Perm(), hint.Line("chmod 600 %s", file), msgPasswordFile)})
 		}
 	}
 	return errors.Join(errs...)

@@ -129,6 +129,9 @@ func (l *loader) hasError(path string) bool {
 	})
 }
 
+// msgPasswordFile is the fix for a password in redis.url, the only setting that can contain a secret.
+const msgPasswordFile = "put the password in a file, and name that in redis.password_file or PEER_REDIS_PASSWORD_FILE"
+
 // rejectSecretFlag returns an error if the flag of s carries a secret.
 func (l *loader) rejectSecretFlag(s Setting, values []string) error {
 	if s.Redact == nil {
@@ -138,8 +141,8 @@ func (l *loader) rejectSecretFlag(s Setting, values []string) error {
 		return nil
 	}
 	return &Mistake{Path: s.Path, At: Origin{Name: "--" + s.Flag}, Err: fmt.Errorf(
-		"it carries a password, which every user on this host can read in the list of processes; set %s instead, or put the password in a separate file",
-		s.Variable())}
+		"it carries a password, which every user on this host can read in the list of processes; set %s instead, or %s",
+		s.Variable(), msgPasswordFile)}
 }
 
 // parseEnviron converts KEY=VALUE strings to a map.

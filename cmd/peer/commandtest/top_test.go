@@ -77,6 +77,7 @@ func TestTopKeepsTheStateVisibleAt80Columns(t *testing.T) {
 	cmd := exec.Command("peer", "top", "--addr", a.HTTPAddr())
 	cmd.Env = append(os.Environ(), "TERM=xterm", "COLUMNS=80", "LINES=20", "PEER_CONFIG="+emptyFile(t)) // too low for the events
 	s := openTerminal(t, cmd)
+	s.expect("quits")
 	s.expect("SINCE")
 	s.enter("2")
 	s.expect("critical")

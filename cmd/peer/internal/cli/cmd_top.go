@@ -279,7 +279,10 @@ func (t *topScreen) draw() {
 		t.screen.PutStrStyled(x, 2, name, style)
 		x += len(name)
 	}
-	const keys = "Tab  ↑ ↓  q quits"
+	keys := "Tab  ↑ ↓  q quits"
+	if x+2+len(keys) >= width {
+		keys = "q quits"
+	}
 	if x+2+len(keys) < width {
 		t.screen.PutStrStyled(x+2, 2, keys, t.style(output.Faint))
 	}
