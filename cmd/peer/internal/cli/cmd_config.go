@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"path/filepath"
+	"slices"
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
@@ -14,6 +16,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/unit"
+	"github.com/peerhq/peer/internal/sandbox"
 )
 
 func configCommand() *cmdline.Command {
@@ -41,7 +44,8 @@ that it read. To test ports and the network, use ` + "`peer doctor`" + `.
 It warns on standard error about valid but suspicious settings, such as ${VAR} in a value or
 a file in conf.d that is not read. It also warns if the permissions of the agent's user or
 the systemd sandbox in peer.service would block access to a path or port. Warnings cause a
-failure only with --strict.`,
+failure only with --strict, and the permissions of a configuration file outside /etc/peer
+never do, because it may be a temporary copy.`,
 				Examples: `
 					peer config validate --strict --config /etc/peer/peer.yaml`,
 				ExitCodes: []int{exit.Config},
@@ -108,7 +112,7 @@ func runConfigValidate(inv *invocation) error {
 	warnings := append(effective.Config.Warnings(), unitProblems(inv, effective)...)
 	inv.Warn(warnings)
 	report := "the settings are valid\n"
-	if len(warnings) > 0 && inv.Bool("strict") {
+	if len(warnings) > len(problemsOfCopy(inv, effective)) && inv.Bool("strict") {
 		report = ""
 		err = exit.WithCode(exit.Config, errors.New("the settings have warnings, which --strict does not allow"))
 	}
@@ -125,6 +129,19 @@ func runConfigValidate(inv *invocation) error {
 // systemd sandbox.
 func unitProblems(inv *invocation, e agent.Effective) []string {
 	return unit.Problems(inv, e, inv.locator.Sources().File == locate.DefaultConfigFile)
+}
+
+// problemsOfCopy returns those of unitProblems that concern the permissions of configuration files
+// outside /etc/peer. Tools such as Ansible validate a private copy, which the agent never reads.
+func problemsOfCopy(inv *invocation, e agent.Effective) []string {
+	file := inv.locator.Sources().File
+	if path, _ := filepath.Abs(file); sandbox.Within(path, filepath.Dir(locate.DefaultConfigFile)) {
+		return nil
+	}
+	e.Files = slices.DeleteFunc(slices.Clone(e.Files), func(read string) bool {
+		return read != file && filepath.Dir(read) != filepath.Join(filepath.Dir(file), "conf.d")
+	})
+	return unitProblems(inv, e)
 }
 
 // runConfigShow prints the settings even if some are invalid, which helps to find the errors.
