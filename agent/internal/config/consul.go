@@ -32,12 +32,33 @@ func (l *loader) decodeConsulKey(key, value *node, root reflect.Value) bool {
 		entry := *value
 		entry.consulKey = key.text
 		l.decode(&node{kind: list, at: value.at, values: []*node{&entry}}, "services", valueOf(root, "services"))
+	case key.text == "service" && value.isBlockList():
+		for _, block := range value.values {
+			l.decodeConsulKey(key, block, root)
+		}
 	case consul.IsCheckListKey(key.text):
 		l.fail(key, key.text, msgNoHostChecks)
 	default:
 		return false
 	}
 	return true
+}
+
+// isBlockList reports whether n is a list of objects, which is how converters write the blocks of HCL.
+func (n *node) isBlockList() bool {
+	return n.kind == list && len(n.values) > 0 && !slices.ContainsFunc(n.values, func(item *node) bool { return item.kind != mapping })
+}
+
+// hasConvertedBlock reports whether a service or one of its checks has a list where peer expects an object.
+func hasConvertedBlock(service *node) bool {
+	for _, entry := range append(checksOf(service), service) {
+		for i, key := range entry.keys {
+			if consul.IsBlockKey(key.text) && entry.values[i].isBlockList() {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // decodeService decodes an entry of services. If the entry has any key that only Consul knows,
@@ -62,6 +83,8 @@ func (l *loader) decodeService(n *node, path string, v reflect.Value) {
 		classifyKeys(check, v.FieldByName("Check").Type(), consul.IsCheckKey)
 	}
 	switch {
+	case len(nonConsulKeys) == 0 && l.inJSONFile && hasConvertedBlock(n):
+		l.decodeConsulService(n, path, v)
 	case consulOnlyKey == "":
 		l.decodeStruct(n, path, v)
 	case len(nonConsulKeys) > 0:

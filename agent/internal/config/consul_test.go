@@ -33,6 +33,18 @@ func TestConsulDefinitionsMatchPeerEquivalents(t *testing.T) {
 			`{name: web, port: 80, weight: 1, checks: [
 			  {id: "service:web:1", tcp: "localhost:80", interval: 5s, timeout: 1s, rise: 1, fall: 1}, {id: "service:web:2", ttl: 30s}]}`, "",
 		},
+		{ // as hcl2json writes it
+			`{"service": [{"name": "web", "port": 80, "meta": [{"a": "1"}], "weights": [{"passing": 5}], "connect": [{}],
+			  "check": [{"id": "up", "http": "http://h/", "interval": "5s", "header": [{"X-A": ["1"]}]}, {"id": "beat", "ttl": "30s"}]},
+			  {"name": "db", "port": 5432}]}`,
+			`{name: web, port: 80, weight: 5, meta: {a: 1}, checks: [
+			  {id: up, http: "http://h/", header: {X-A: 1}, interval: 5s, timeout: 10s, rise: 1, fall: 1}, {id: beat, ttl: 30s}]},
+			  {name: db, port: 5432, weight: 1}`, "",
+		},
+		{
+			`{"services": [{"name": "web", "port": 80, "check": [{"ttl": "30s"}]}]}`,
+			`{name: web, port: 80, weight: 1, checks: [{id: "service:web", ttl: 30s}]}`, "",
+		},
 		{
 			"service: {name: web, port: 80, address: 127.0.0.1}",
 			"{name: web, port: 80, weight: 1, addr: 127.0.0.1, local: true}", "announced on this host only",

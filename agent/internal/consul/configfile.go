@@ -35,6 +35,50 @@ func IsCheckListKey(key string) bool {
 	return NormalizeKey(key) == "check" || NormalizeKey(key) == "checks"
 }
 
+// IsBlockKey reports whether the value of key is an object that HCL can write as a block. Converters such
+// as hcl2json turn each block into a list of objects.
+func IsBlockKey(key string) bool {
+	return slices.Contains([]string{"check", "meta", "weights", "header", "connect", "proxy", "locality"}, NormalizeKey(key))
+}
+
+// unwrapBlocks returns a copy of a service or check definition in which each list of blocks is one object.
+// Repeated blocks are merged, except that each check block is a check of its own.
+func unwrapBlocks(definition map[string]any) map[string]any {
+	out := map[string]any{}
+	var checks []any
+	for _, key := range slices.Sorted(maps.Keys(definition)) {
+		blocks, isBlockList := asBlockList(definition[key])
+		switch {
+		case isBlockList && IsCheckListKey(key):
+			for _, block := range blocks {
+				checks = append(checks, unwrapBlocks(block))
+			}
+		case isBlockList && IsBlockKey(key):
+			merged := map[string]any{}
+			for _, block := range blocks {
+				maps.Copy(merged, block)
+			}
+			out[key] = merged
+		default:
+			out[key] = definition[key]
+		}
+	}
+	if len(checks) > 0 {
+		out["checks"] = checks
+	}
+	return out
+}
+
+func asBlockList(value any) (blocks []map[string]any, ok bool) {
+	items, _ := value.([]any)
+	for _, item := range items {
+		if block, isObject := item.(map[string]any); isObject {
+			blocks = append(blocks, block)
+		}
+	}
+	return blocks, len(blocks) > 0 && len(blocks) == len(items)
+}
+
 // isCommonKey reports whether key is recognized in both service and check definitions.
 func isCommonKey(key string) bool {
 	key = NormalizeKey(key)
@@ -46,7 +90,7 @@ func isCommonKey(key string) bool {
 // ignored lists the keys that have no effect.
 func ServiceFromFile(definition map[string]any) (s registry.Service, ignored []string, err error) {
 	var d decoder
-	definition = maps.Clone(definition)
+	definition = unwrapBlocks(definition)
 	for _, key := range slices.Sorted(maps.Keys(definition)) {
 		if NormalizeKey(key) == "taggedaddresses" { // peer.yaml has no such setting
 			d.ignored = append(d.ignored, key)
