@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/peerhq/peer/internal/redisconn"
 )
 
 func TestLookupAndConnectionHaveSeparateTimeouts(t *testing.T) {
@@ -50,7 +52,7 @@ func TestLookupAndConnectionHaveSeparateTimeouts(t *testing.T) {
 					}
 					return addrs, nil
 				}
-				d := dialer{lifetime: t.Context(), cfg: &Config{Dial: dial, Lookup: lookup, Files: &Files{}}}
+				d := dialer{lifetime: t.Context(), cfg: &Config{Dial: dial, Lookup: lookup, Files: &redisconn.Files{}}}
 				began := time.Now()
 				_, err := d.open(t.Context(), target{network: "tcp", addr: "redis.test:6379", announcer: "the Sentinels announce"})
 				fix := ""
