@@ -49,7 +49,7 @@ func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Opt
 		err = ErrClosed
 	default:
 		defer c.store.tasks.End()
-		if c.majority > 0 && !advisory.IsMarked(ctx) {
+		if c.servers > 0 && !advisory.IsMarked(ctx) {
 			r.Servers = c.cfg.MajorityOf
 		}
 		var l *Lock
@@ -84,7 +84,7 @@ func (c *Client) obtainOrWithdraw(ctx context.Context, r *request) (l *Lock, wit
 // have the grant alone, and every host would take it for a running job.
 func (c *Client) withdraw(r *request) <-chan struct{} {
 	mayBeGranted := r.refusedGrant || r.Unanswered
-	if !mayBeGranted || c.majority.replicas() == 0 {
+	if !mayBeGranted || c.servers.replicas() == 0 {
 		return c.store.withdrawRequest(&r.Request, 0)
 	}
 	return c.store.withdrawConfirmed(&r.Request, 0, c.terms.confirmOrAwaitNews)
@@ -192,7 +192,7 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		if r.mayBeInRedis {
 			acquire = r.AcquireAgain
 		}
-		reply := c.runConfirmed(ctx, acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), c.majority.forGrant(r.TTL))
+		reply := c.runConfirmed(ctx, acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), c.servers.forGrant(r.TTL))
 		r.mayBeInRedis = r.mayBeInRedis || reply.MayHaveRun
 		r.Unanswered = r.Unanswered || reply.MayHaveRun
 		if reply.Err != nil {
@@ -212,7 +212,7 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		r.mayBeInRedis = r.mayBeInRedis || err != nil || a.Held || r.Claim > 0
 		r.ticket = cmp.Or(a.Ticket, r.ticket)
 		sent = sent.Add(reply.Delay)
-		if c.majority > 0 {
+		if c.servers > 0 {
 			err = c.applyMajority(ctx, r, reply, a, err)
 			r.refusedGrant = r.refusedGrant || a.Held && err != nil
 		}
@@ -289,7 +289,7 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 
 // trustsHandOvers reports whether a message that hands over a lock is a grant. Otherwise it is a hint
 // to ask again, because only an acquisition checks the server's uptime, its term and its replicas.
-func (c *Client) trustsHandOvers() bool { return c.cfg.QuietAfterStart == 0 && c.majority == 0 }
+func (c *Client) trustsHandOvers() bool { return c.cfg.QuietAfterStart == 0 && c.servers == 0 }
 
 // retryQueued repeats the acquisition for the queued request r. It returns nil, nil if r stays in
 // the queue.
@@ -330,7 +330,7 @@ func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sen
 	if !ok {
 		return nil, ErrClosed
 	}
-	if c.cfg.WaitReplicas > c.majority.replicas() {
+	if c.cfg.WaitReplicas > c.servers.replicas() {
 		if err := c.renewer.replicate(ctx, l); err != nil {
 			l.end(ErrReleased)
 			return nil, err

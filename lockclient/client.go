@@ -39,7 +39,7 @@ type Client struct {
 	seq  atomic.Uint64 // sequence number of the last request
 	meta string        // default holder metadata (node, PID, command), encoded for Redis
 
-	majority  majority
+	servers   serverCount
 	terms     termWatcher
 	store     store
 	requests  requestTable
@@ -93,12 +93,12 @@ func (c *Client) open() (err error) {
 	c.renewer.c = c
 	c.renewer.Wake = c.renewer.renewDue
 	c.events = startEvents(c.cfg.OnEvent)
-	c.majority = majority(c.cfg.MajorityOf)
+	c.servers = serverCount(c.cfg.MajorityOf)
 	c.terms.c = c
 	c.terms.wake = make(chan struct{}, 1)
 	c.terms.news = make(chan struct{})
 	c.store.Start()
-	if c.majority > 0 {
+	if c.servers > 0 {
 		c.store.tasks.Go(c.terms.run)
 	}
 	if c.cfg.OnForecast != nil && c.store.HasSentinels() {

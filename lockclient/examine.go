@@ -116,7 +116,7 @@ func (c *Client) examine(ctx context.Context) (s Server, err error) {
 
 // examineTerm tests the majority, for which checkHandover would keep waiting.
 func (c *Client) examineTerm(ctx context.Context) (Term, error) {
-	if c.majority == 0 {
+	if c.servers == 0 {
 		return Term{}, nil
 	}
 	term, err := c.confirmTerm(ctx)

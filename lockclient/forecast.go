@@ -57,7 +57,7 @@ func (c *Client) forecastLoop() {
 func (c *Client) examineFailover(ctx context.Context) failover.Survey {
 	survey := c.store.Survey(ctx)
 	keys := script.KeysOf(c.cfg.Prefix, testLock)
-	rights := keys.MissingRights(keys.Channel(false, c.id), c.majority > 0)
+	rights := keys.MissingRights(keys.Channel(false, c.id), c.servers > 0)
 	if replicas := failover.Promotable(survey); len(replicas) > 0 {
 		survey.Trials = c.store.TryReplicas(ctx, replicas, backend.Command(rights))
 	}

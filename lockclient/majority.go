@@ -32,27 +32,27 @@ const (
 	renewalConfirmDivisor = 12
 )
 
-// A majority is Config.MajorityOf: the number of Redis servers, or 0 if the rules are off.
-type majority int
+// A serverCount is Config.MajorityOf: the number of Redis servers, or 0 if the rules are off.
+type serverCount int
 
 // replicas returns how many replicas must confirm a write.
-func (m majority) replicas() int { return int(m) / 2 }
+func (n serverCount) replicas() int { return int(n) / 2 }
 
 // canBeReplaced reports whether the other servers can make a majority without the primary.
-func (m majority) canBeReplaced() bool { return m >= 3 }
+func (n serverCount) canBeReplaced() bool { return n >= 3 }
 
 // within returns the confirmation that a write needs, with about this timeout.
-func (m majority) within(timeout time.Duration) backend.Confirmation {
-	if m.replicas() == 0 {
+func (n serverCount) within(timeout time.Duration) backend.Confirmation {
+	if n.replicas() == 0 {
 		return backend.Confirmation{}
 	}
-	return backend.Confirmation{Replicas: m.replicas(), Timeout: min(max(timeout, minConfirmTimeout), maxReplicaWait)}
+	return backend.Confirmation{Replicas: n.replicas(), Timeout: min(max(timeout, minConfirmTimeout), maxReplicaWait)}
 }
 
 // forGrant is within for an acquisition with this time to live.
-func (m majority) forGrant(ttl time.Duration) backend.Confirmation {
-	confirm := m.within(ttl / grantConfirmDivisor)
-	confirm.CountSyncs = m.canBeReplaced()
+func (n serverCount) forGrant(ttl time.Duration) backend.Confirmation {
+	confirm := n.within(ttl / grantConfirmDivisor)
+	confirm.CountSyncs = n.canBeReplaced()
 	return confirm
 }
 
@@ -69,15 +69,15 @@ func (c *Client) checkConfirmed(r backend.Result) error { return c.checkConfirme
 
 // checkConfirmedBy is checkConfirmed if that many replicas are known to respond.
 func (c *Client) checkConfirmedBy(r backend.Result, responding int) error {
-	if r.Confirmed >= c.majority.replicas() {
+	if r.Confirmed >= c.servers.replicas() {
 		c.terms.recordConfirmation()
 		return nil
 	}
 	c.terms.doubtMajority()
 	addr, hint := c.store.Primary()
 	fix := fmt.Sprintf("check that the other Redis servers are running and connected, and lag by less than %v; `INFO replication` lists them", maxReplicaWait)
-	cause := noMajorityError{confirmed: r.Confirmed, majority: c.majority}
-	if responding >= c.majority.replicas() {
+	cause := noMajorityError{confirmed: r.Confirmed, servers: c.servers}
+	if responding >= c.servers.replicas() {
 		cause.lagging = true
 		fix = "check the load and the disks of the replicas, and the network to them"
 	}
@@ -95,13 +95,13 @@ func (c *Client) confirmedOutcome(r backend.Result) error {
 // A noMajorityError means that too few replicas have confirmed a write.
 type noMajorityError struct {
 	confirmed int
-	majority  majority
+	servers   serverCount
 	lagging   bool // enough replicas are connected
 }
 
 func (e noMajorityError) Error() string {
 	text := fmt.Sprintf("the primary has no majority: %d of %d replicas confirmed a write, and %s: %d requires %d",
-		e.confirmed, e.majority-1, backend.MajoritySetting(), e.majority, e.majority.replicas())
+		e.confirmed, e.servers-1, backend.MajoritySetting(), e.servers, e.servers.replicas())
 	if e.lagging {
 		text += fmt.Sprintf("; the replicas are connected, but lag by more than %v", maxReplicaWait)
 	}
@@ -124,7 +124,7 @@ func (c *Client) applyMajority(ctx context.Context, r *request, reply backend.Re
 	case err == nil && answer.Held:
 		err = c.checkConfirmed(reply)
 		isAdvisory := r.Servers == 0
-		if err != nil || isAdvisory || c.majority.isReviewed(answer, reply) {
+		if err != nil || isAdvisory || c.servers.isReviewed(answer, reply) {
 			return err
 		}
 		term, err = c.confirmTerm(ctx)
@@ -146,8 +146,8 @@ func (c *Client) applyMajority(ctx context.Context, r *request, reply backend.Re
 }
 
 // isReviewed reports whether the review of the term covers every replica that has confirmed a grant.
-func (m majority) isReviewed(grant script.Answer, reply backend.Result) bool {
-	if m.canBeReplaced() {
+func (n serverCount) isReviewed(grant script.Answer, reply backend.Result) bool {
+	if n.canBeReplaced() {
 		return grant.FullSyncs == reply.FullSyncs || grant.FullSyncs == script.AnyFullSyncs
 	}
 	return grant.FullSyncs != script.NotReviewed

@@ -71,7 +71,7 @@ func (rn *renewer) sendRenewals(ctx context.Context, locks []*Lock, cmds []backe
 	// connection after TTL/8 leaves time to try three connections.
 	sent := lease.Now()
 	probeAfter := locks[0].req.TTL / 8
-	confirm := rn.c.majority.within(locks[0].req.TTL / renewalConfirmDivisor)
+	confirm := rn.c.servers.within(locks[0].req.TTL / renewalConfirmDivisor)
 	for i, r := range rn.c.store.DoUrgent(ctx, cmds, probeAfter, confirm) {
 		if r.Err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			r.Err = rn.c.timeoutError(r.Err)
@@ -157,7 +157,7 @@ func (rn *renewer) replicate(ctx context.Context, l *Lock) error {
 			return err
 		}
 		held := l.updateLease(func(h *lease.Holder) {
-			if n >= rn.c.majority.replicas() {
+			if n >= rn.c.servers.replicas() {
 				h.Extend(sent.Add(r.Delay))
 			}
 		})

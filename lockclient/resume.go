@@ -90,7 +90,7 @@ func (c *Client) takeOver(ctx context.Context, r *request) (*Lock, error) {
 		}
 		tried = hold.ID
 		sent := lease.Now()
-		reply := c.runConfirmed(ctx, r.Resume(hold, c.cfg.Node, c.store.IsCluster()), c.majority.within(r.TTL/grantConfirmDivisor))
+		reply := c.runConfirmed(ctx, r.Resume(hold, c.cfg.Node, c.store.IsCluster()), c.servers.within(r.TTL/grantConfirmDivisor))
 		err = c.confirmedOutcome(reply)
 		if isNotHeld(err) {
 			continue

@@ -33,7 +33,7 @@ func termOf(t script.Term) Term {
 // lack replicas, and then as confirmTerm does.
 func (c *Client) readTerm(ctx context.Context) (script.Term, error) {
 	term, err := c.decodeTerm(c.store.run(ctx, script.ReadTerm(c.cfg.Prefix, c.cfg.MajorityOf), 0))
-	settled := term.Reviewed && term.Replicas >= c.majority.replicas()
+	settled := term.Reviewed && term.Replicas >= c.servers.replicas()
 	if err != nil || settled {
 		return term, err
 	}
@@ -61,7 +61,7 @@ func (c *Client) confirmTerm(ctx context.Context) (script.Term, error) {
 
 // probeTerm is confirmTerm with only one step of a review.
 func (c *Client) probeTerm(ctx context.Context) (script.Term, error) {
-	probe := c.runConfirmed(ctx, script.ProbeTerm(c.cfg.Prefix, c.cfg.MajorityOf), c.majority.within(maxReplicaWait))
+	probe := c.runConfirmed(ctx, script.ProbeTerm(c.cfg.Prefix, c.cfg.MajorityOf), c.servers.within(maxReplicaWait))
 	term, err := c.decodeTerm(probe)
 	if err != nil {
 		return term, err
@@ -90,7 +90,8 @@ func (c *Client) decodeTerm(r backend.Result) (script.Term, error) {
 }
 
 const (
-	// termCheckInterval is the interval of an idle client's pings, which the checks make needless.
+	// termCheckInterval equals the backend's ping interval. The backend pings only an idle connection, so
+	// the checks replace its pings and add no traffic.
 	termCheckInterval = 2 * time.Second
 	// termRetryInterval follows a failed check. Each delay in recording a term prolongs the pause.
 	termRetryInterval = 250 * time.Millisecond
@@ -148,7 +149,8 @@ func (w *termWatcher) confirmOrAwaitNews(ctx context.Context) error {
 	return err
 }
 
-// announce reports a check that has found a majority, another primary or none.
+// announce wakes the callers of confirmOrAwaitNews. run calls it when a check succeeds, or finds that the
+// primary has changed or become unreachable.
 func (w *termWatcher) announce() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -172,7 +174,7 @@ func (w *termWatcher) run() {
 	ctx := w.c.store.lifetime
 	var logged, previous script.Term
 	mustWrite := true // the first check also tests the permission for WAIT
-	watchesLag := w.c.cfg.OnForecast != nil && w.c.majority.replicas() > 0
+	watchesLag := w.c.cfg.OnForecast != nil && w.c.servers.replicas() > 0
 	lastConfirmed := time.Now()
 	for pause := firstTermCheckDelay; w.sleep(ctx, pause); {
 		check := w.c.readTerm
