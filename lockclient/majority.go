@@ -10,18 +10,8 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// Config.MajorityOf keeps locks exclusive through a failover with two rules:
-//
-//  1. Only a confirmed write counts. A grant, a renewal, a resume or a minimum duration takes effect
-//     once so many replicas have it that they and the primary are a majority of the servers.
-//  2. A new primary waits out the old one. It grants a lock only when one time to live has passed
-//     since a majority first confirmed one of its writes. term.go keeps the record of that moment.
-//
-// A server follows one primary at a time. So once the new primary has a majority, the old one has
-// none and extends no lease, and one time to live later all its leases have ended.
-//
-// A former primary that gets its replicas back counts as new. They return by a full sync, so a grant
-// counts only if the server has begun no full sync since its term was last reviewed; see reviewterm.lua.
+// This file and term.go are the client's part of Config.MajorityOf. internal/script/README.md explains
+// the rules, and the words that the code uses.
 
 const (
 	// minConfirmTimeout leaves a replica time to answer on a busy host, however short the time to live.

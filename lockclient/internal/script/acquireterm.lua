@@ -1,5 +1,5 @@
 -- acquireterm.lua is acquire.lua for a primary that waits out its predecessor: it grants a lock
--- only if the term (see readterm.lua) is at least as old as the lock's time to live.
+-- only if the term (see README.md) is at least as old as the lock's time to live.
 --
 -- KEYS  6 the record of the term   7 the request's tombstone; the others are as in acquire.lua
 -- ARGV  5 the quiet period of uptime.lua, or 0   7 number of servers; the others are as in acquire.lua

@@ -1,8 +1,4 @@
--- heartbeat.lua is included after readterm.lua, to read the term's heartbeat. There is one only while
--- full syncs cannot be explained by counting them; see reviewterm.lua. It is "id|sent|offset|confirmed":
---   id            the replication id; a heartbeat of another primary does not count
---   sent, offset  the time in ms and the replication offset of the last heartbeat
---   confirmed     the time of the last one that a majority has acknowledged in a reviewed term, or 0
+-- heartbeat.lua is included after readterm.lua, to read the term's heartbeat; see README.md.
 -- The including script gets heartbeat_key; heartbeat, which is nil if there is none; and leased, which is
 -- true while the last confirmed heartbeat shows that this primary has not been replaced.
 local heartbeat_key, heartbeat = term_key .. ':heartbeat', nil

@@ -1,7 +1,4 @@
--- readterm.lua is included to read the record of the current term. A term is the life of one
--- replication id, which changes at every promotion and restart; term.lua has the two exceptions. The
--- record is "id servers began": began is the server time in ms at which a client stored it, after a
--- majority of that many servers had confirmed a write under that id.
+-- readterm.lua is included to read the record of the current term. README.md defines both words.
 --
 -- The including script sets term_key, and servers to its client's number of servers. It gets:
 --   info, replid  the reply to INFO replication, and the id

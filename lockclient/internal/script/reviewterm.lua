@@ -1,15 +1,5 @@
--- reviewterm.lua is included by term.lua, to decide whether a term continues after a full sync.
---
--- A primary keeps its id while it is cut off and replaced, and Sentinel may choose it again. A replica
--- that has followed another primary returns by a full sync. So the term continues only if must_stay
--- replicas have needed none. Redis counts the full syncs, but does not say whose they were, so each
--- is charged to one replica: first to those that are still loading, and then to the others.
---
--- A connection can be listed after its replica has left. So a replica counts as present only if it has
--- acknowledged a write that was made after the syncs began, and a review takes at least two calls.
---
--- A replica that cannot finish its sync keeps beginning new ones, which no count can explain. So a review
--- that ends the term also starts a heartbeat, and no full sync is counted while that is confirmed.
+-- reviewterm.lua is included by term.lua, to decide whether a term continues after a full sync; see
+-- README.md. It uses the locals of term.lua, and end_term overwrites began, record and heartbeat.
 local primary_offset = tonumber(string.match(info, 'master_repl_offset:(%d+)') or 0)
 local majority_replicas = math.floor(servers / 2)
 

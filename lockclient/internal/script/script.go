@@ -10,9 +10,7 @@
 //	PREFIX{NAME}:w   the waiters: until when they are valid, and how to send them messages
 //	PREFIX{NAME}:h   the shared holds, sorted by their expiry
 //
-// Other keys exist only under Config.MajorityOf of lockclient: PREFIXterm (readterm.lua),
-// PREFIXterm:notes (termnotes.lua), PREFIXterm:heartbeat (heartbeat.lua) and PREFIXwithdrawn:ID
-// (acquireterm.lua).
+// README.md describes the keys that exist only under Config.MajorityOf of lockclient.
 //
 // An ID identifies one attempt of one client, so a script may be sent again: a lost answer, a
 // broken connection or a flushed script cache leaves nothing behind and acquires nothing twice.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TermKey returns the key of the record of the current term, see readterm.lua.
+// TermKey returns the key of the record of the current term; see README.md.
 func TermKey(prefix string) string { return prefix + "term" }
 
 // ReadTerm returns the call that reads the current term. See DecodeTerm.
@@ -15,7 +15,7 @@ func ReadTerm(prefix string, servers int) Call {
 	return c
 }
 
-// ProbeTerm is like ReadTerm, but also takes the next step of a review (see reviewterm.lua), and makes a
+// ProbeTerm is like ReadTerm, but also takes the next step of a review (see README.md), and makes a
 // write that replicas can confirm.
 func ProbeTerm(prefix string, servers int) Call { return termCall(prefix, servers, "write") }
 

@@ -1,4 +1,4 @@
--- term.lua reads, reviews or records the current term, see readterm.lua.
+-- term.lua reads, reviews or records the current term; see README.md.
 --
 -- KEYS  1 the record of the term
 -- ARGV  1 number of servers

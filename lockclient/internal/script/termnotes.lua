@@ -1,11 +1,4 @@
--- termnotes.lua is included after readterm.lua, to read the notes on the record. They have a key of
--- their own, because clients of v0.14.0 reject a record with more fields. The notes are
--- "record|run_id|covered|pending|offset":
---   record   a copy of the record; notes on another record do not count
---   run_id   the server process that wrote them
---   covered  the server's count of full syncs, up to which the term is known to have continued
---   pending  the count that is being reviewed, or the same as covered; see reviewterm.lua
---   offset   the replication offset at which that review began
+-- termnotes.lua is included after readterm.lua, to read the notes on the record; see README.md.
 -- The including script gets notes_key, and notes, which is nil if there are none.
 local notes_key, notes = term_key .. ':notes', nil
 do
