@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -35,6 +36,18 @@ var Releases = []Release{
 
 // LastRelease returns the newest release. Tests upgrade from it and roll back to it.
 func LastRelease() Release { return Releases[len(Releases)-1] }
+
+// ReleaseNamed returns the release with this name, such as "v0.3.0". It panics if there is none.
+func ReleaseNamed(name string) Release { return ReleasesSince(name)[0] }
+
+// ReleasesSince returns the release with this name and all later ones. It panics if there is none.
+func ReleasesSince(name string) []Release {
+	i := slices.IndexFunc(Releases, func(r Release) bool { return r.Name == name })
+	if i < 0 {
+		panic("no release is named " + name)
+	}
+	return Releases[i:]
+}
 
 // Source returns a directory with the source of r. If the git history lacks r's commit, the
 // test is skipped, or fails if PEER_TEST_REQUIRE lists "history".

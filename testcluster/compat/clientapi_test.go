@@ -17,8 +17,8 @@ const (
 	nodeDir   = "agent/api/node"
 )
 
-// clientReleases are the releases that have the client packages: v0.6.0 and later.
-var clientReleases = testcluster.Releases[5:]
+// clientReleases are the releases that have the client packages.
+var clientReleases = testcluster.ReleasesSince("v0.6.0")
 
 func TestClientAPIStaysCompatibleWithReleases(t *testing.T) {
 	slow.Test(t)

@@ -185,7 +185,7 @@ func TestElectionWithALongTTLIsPausedRatherThanBroken(t *testing.T) {
 func TestDoctorCountsAnOlderReleaseAsMajorityOfZero(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	binary := testcluster.Releases[12].Binary(t)
+	binary := testcluster.ReleaseNamed("v0.13.0").Binary(t)
 	testcluster.Processes(t, func(w *World) {
 		w.StartRedis()
 		old := w.Start(testcluster.Spec{Name: "old", Binary: binary, Redis: true})

@@ -22,7 +22,7 @@ func TestMixedVersionsSeeAnnouncedInstance(t *testing.T) {
 // v0.6.0 is the last release that does not support announcements itself.
 func TestV060SeesAnnouncedInstance(t *testing.T) {
 	slow.Full(t)
-	seesHeldInstance(t, testcluster.Releases[5])
+	seesHeldInstance(t, testcluster.ReleaseNamed("v0.6.0"))
 }
 
 func seesHeldInstance(t *testing.T, release testcluster.Release) {

@@ -27,7 +27,7 @@ func TestMixedVersionsWithV030SeeChangesAndFailures(t *testing.T) {
 	testcluster.Namespaces(t, func(w *World) { mixedVersions(w, v030, 10) })
 }
 
-var v030 = testcluster.Releases[2]
+var v030 = testcluster.ReleaseNamed("v0.3.0")
 
 func TestMixedVersionsLargeClusterSeesChangesAndFailures(t *testing.T) {
 	if !long() {

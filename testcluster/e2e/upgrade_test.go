@@ -29,7 +29,7 @@ func TestUpgradeAndRollbackKeepServicesAndLocks(t *testing.T) {
 // no file beside its socket.
 func TestUpgradeFromV070AndRollbackKeepLocks(t *testing.T) {
 	slow.Full(t)
-	upgradeAndBack(t, testcluster.Releases[6])
+	upgradeAndBack(t, testcluster.ReleaseNamed("v0.7.0"))
 }
 
 func upgradeAndBack(t *testing.T, from testcluster.Release) {

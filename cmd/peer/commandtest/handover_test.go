@@ -4,7 +4,6 @@ package commandtest
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -120,8 +119,7 @@ func TestHandoverRefusesUnsupportedHolders(t *testing.T) {
 			case "lock":
 				p.Args[1] = "lock"
 			default:
-				release := slices.IndexFunc(testcluster.Releases, func(r testcluster.Release) bool { return r.Name == holder })
-				p.Path = testcluster.Releases[release].Binary(t)
+				p.Path = testcluster.ReleaseNamed(holder).Binary(t)
 			}
 			p.start()
 			e.assertRefused(e.handover("", "work"), want, e.awaitRunningOn(0, "a", term{}))

@@ -129,7 +129,7 @@ func TestReportThroughV090AgentDropsOnlyTheForcedStop(t *testing.T) {
 	t.Parallel()
 	a := startRestartedAgent(t)
 	a.stop(syscall.SIGTERM)
-	a.binary = testcluster.Releases[8].Binary(t)
+	a.binary = testcluster.ReleaseNamed("v0.9.0").Binary(t)
 	a.start()
 	ready := filepath.Join(t.TempDir(), "ready")
 	p := peerLock(t, nil, "--expect", "26h", "--grace", "10ms", "job", "--", "sh", "-c", ignoresTerm, ready).viaAgent(a.socket).start()

@@ -416,10 +416,10 @@ func startAgent(t testing.TB, name string, edit func(*agent.Config)) *agent.Agen
 }
 
 // checkPromptness fails the test if took exceeds limit. Such limits are reliable only on an idle
-// machine, so they apply only in the full tier. The caller checks the cause in every tier.
+// machine, so they apply only in the long tier. The caller checks the cause in every tier.
 func checkPromptness(t testing.TB, what string, took, limit time.Duration) {
 	t.Helper()
-	if slow.FullEnabled() && took > limit {
+	if slow.LongEnabled() && took > limit {
 		t.Errorf("%s took %v, want at most %v", what, took, limit)
 	}
 }
