@@ -75,7 +75,7 @@ func (a *Admin) handOver(ctx context.Context, primary, sentinel node) (warning s
 			return "", exit.WithCode(exit.Unavailable, fmt.Errorf(
 				"%s has stopped responding, so writes stay paused for up to %v: run this command again", sentinel.label, maxPause))
 		case view.Primary != sentinel.view.Primary:
-			return demote(ctx, server, primary.label, view.Primary)
+			return a.demoteAt(ctx, primary, view.Primary)
 		case !view.Master.HasAnyFlag("failover_in_progress"):
 			return abort(fmt.Errorf("%s has aborted the failover; check its log", sentinel.label))
 		}
@@ -109,14 +109,22 @@ func awaitReplicas(ctx context.Context, server *redis.Client) error {
 	}
 }
 
+// demoteAt is demote on a new connection. It tries twice, because another run that demotes n at the same
+// time drops all clients once.
 func (a *Admin) demoteAt(ctx context.Context, n node, primary string) (warning string, err error) {
 	ctx = context.WithoutCancel(ctx)
-	server, err := a.connect(ctx, n.endpoint)
-	if err != nil {
-		return "", exit.WithCode(exit.Unavailable, fmt.Errorf("connect to %s: %w", n.label, err))
+	try := func() (string, error) {
+		server, err := a.connect(ctx, n.endpoint)
+		if err != nil {
+			return "", exit.WithCode(exit.Unavailable, fmt.Errorf("connect to %s: %w", n.label, err))
+		}
+		defer server.Close()
+		return demote(ctx, server, n.label, primary)
 	}
-	defer server.Close()
-	return demote(ctx, server, n.label, primary)
+	if warning, err := try(); err == nil {
+		return warning, nil
+	}
+	return try()
 }
 
 // demote makes server a replica of primary. Only then does it drop the clients, and end the pause.
