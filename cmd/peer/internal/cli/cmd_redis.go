@@ -49,7 +49,7 @@ const redisSynopsis = "[--dry-run] [--wait DURATION] [-o FORMAT] [--config FILE]
 func redisFlags(more ...cmdline.Flag) []cmdline.Flag {
 	return append(more,
 		cmdline.Flag{Name: "dry-run", Kind: cmdline.Switch, Usage: "only say what would change"},
-		cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Default: 5 * time.Minute, Usage: "wait up to `DURATION` for the other hosts"},
+		cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Default: 5 * time.Minute, Usage: "wait up to `DURATION` for the other hosts (default 5m)"},
 		outputFlag(), configFlag(),
 	)
 }
