@@ -255,7 +255,7 @@ var redisFaults = []redisFault{
 		c.awaitGrants()
 	}},
 	{"the primary restarts from an old snapshot", func(c *contest, r roles) {
-		r.primary.server.Do("SAVE")
+		awaitServers(c.t, "no sync keeps the primary from saving", func() bool { return r.primary.admin.Save(c.t.Context()).Err() == nil })
 		c.awaitGrants()
 		r.primary.restart(nil)
 		c.awaitGrants()
