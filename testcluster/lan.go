@@ -28,13 +28,14 @@ func NewLAN(t *testing.T) *LAN {
 type Machine struct {
 	IP string
 
+	ns              *namespaces
 	veth, namespace string
 }
 
 // AddMachine returns a new machine. Its processes are killed when the test ends.
 func (l *LAN) AddMachine() *Machine {
 	ip, veth := l.ns.addNamespace()
-	m := &Machine{IP: ip, veth: veth, namespace: l.ns.name + veth}
+	m := &Machine{IP: ip, ns: l.ns, veth: veth, namespace: l.ns.name + veth}
 	l.ns.t.Cleanup(m.KillAll)
 	return m
 }
@@ -62,6 +63,18 @@ func (m *Machine) Command(args ...string) *exec.Cmd {
 func (m *Machine) Dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	return testenv.Inside(m.namespace, func() (net.Conn, error) { return new(net.Dialer).DialContext(ctx, network, addr) })
 }
+
+// PowerOff ends m so that no connection says goodbye. It unplugs m, calls unplugged, kills the remaining
+// processes and discards the network stack.
+func (m *Machine) PowerOff(unplugged func()) {
+	m.ns.check(run("ip -n " + m.ns.name + " link del " + m.veth))
+	unplugged()
+	m.KillAll()
+	m.ns.check(run("ip netns delete " + m.namespace))
+}
+
+// PowerOn follows PowerOff, and gives m a new network stack with its old address.
+func (m *Machine) PowerOn() { m.ns.check(m.ns.connect(m.IP, m.veth)) }
 
 // KillAll kills every process on m, including those that start meanwhile.
 func (m *Machine) KillAll() {

@@ -96,6 +96,14 @@ func mac(ip string) string {
 func (ns *namespaces) addNamespace() (ip, port string) {
 	ip = ns.nextAddress()
 	port = "p" + strings.ReplaceAll(ip[6:], ".", "x")
+	if err := ns.connect(ip, port); err != nil {
+		ns.t.Fatal(err)
+	}
+	return ip, port
+}
+
+// connect creates the namespace for a port of the bridge.
+func (ns *namespaces) connect(ip, port string) error {
 	r := strings.NewReplacer("HOST", ns.name+port, "NS", ns.name, "VETH", port, "ADDR", ip, "MAC", mac(ip))
 	for _, line := range []string{
 		"ip netns add HOST",
@@ -106,10 +114,10 @@ func (ns *namespaces) addNamespace() (ip, port string) {
 		"ip -n HOST link set lo up",
 	} {
 		if err := run(r.Replace(line)); err != nil {
-			ns.t.Fatal(err)
+			return err
 		}
 	}
-	return ip, port
+	return nil
 }
 
 // newHost makes a namespace for n.

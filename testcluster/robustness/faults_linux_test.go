@@ -1,0 +1,165 @@
+package robustness
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/peerhq/peer/testcluster/redishosts"
+	"github.com/peerhq/peer/testcluster/testenv"
+)
+
+// inject returns when all faults have ended.
+func (c *cluster) inject(faults []Fault) {
+	var wg sync.WaitGroup
+	for _, f := range faults {
+		wg.Go(func() {
+			time.Sleep(f.At)
+			f.Host = c.resolve(f.Host)
+			c.logf("fault", "begin %v", f)
+			start := c.now()
+			undo := c.begin(f, c.host(f.Host))
+			time.Sleep(f.Lasts)
+			undo()
+			c.logf("fault", "end %v", f)
+			f.At = start
+			f.Lasts = c.now() - start
+			c.add(func(h *History) { h.Faults = append(h.Faults, f) })
+		})
+	}
+	wg.Wait()
+}
+
+func (c *cluster) host(name string) *host { return c.hosts[slices.Index(Hosts, name)] }
+
+// resolve returns the host that has had a role most recently. A host's name stands for itself.
+func (c *cluster) resolve(role string) string {
+	h := c.snapshot()
+	primary := Hosts[0]
+	for _, s := range h.Samples {
+		for _, host := range Hosts {
+			if s.Servers[host].IsPrimary && len(s.Servers[host].Replicas) > 0 {
+				primary = host
+			}
+		}
+	}
+	switch role {
+	case OnPrimary:
+		return primary
+	case OnReplica:
+		return NextHost(primary)
+	case OnLeader:
+		leaders := h.holdsOf(Leader)
+		return leaders[len(leaders)-1].Host
+	}
+	return role
+}
+
+// begin starts a fault. Commands may fail, because another fault can be in their way.
+func (c *cluster) begin(f Fault, h *host) (undo func()) {
+	switch f.Kind {
+	case Power:
+		h.powerOff()
+		return h.powerOn
+	case Kill:
+		return stopUnit(h, f.What, syscall.SIGKILL)
+	case Stop:
+		return stopUnit(h, f.What, syscall.SIGTERM)
+	case Freeze:
+		h.signal(f.What, syscall.SIGSTOP)
+		return func() { h.signal(f.What, syscall.SIGCONT) }
+	case Wipe:
+		enable := stopUnit(h, "redis", syscall.SIGKILL)
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.Wipe()
+		return enable
+	case Stuck:
+		return c.blockSnapshots(h)
+	case Failover:
+		reply, err := h.Do(redishosts.Sentinel, "SENTINEL", "FAILOVER", redishosts.Name)
+		c.logf(h.Name+"/failover", "%v %v", reply, err)
+	case Switch:
+		c.runOnce(h, "switch", testenv.Binary(c.t), "redis", "switch", "--wait", "10s")
+	case Backup:
+		args := []string{"BGSAVE"}
+		if f.What == "rdb" {
+			args = []string{"--rdb", h.Path("backup.rdb")}
+		}
+		c.runOnce(h, "backup", append([]string{"timeout", "10", "redis-cli", "--no-auth-warning", "-a", redishosts.Password}, args...)...)
+	default:
+		return c.dropPackets(f, h)
+	}
+	return func() {}
+}
+
+func stopUnit(h *host, name string, sig syscall.Signal) (enable func()) {
+	enable = h.disable(name, sig)
+	h.awaitExit(name)
+	return enable
+}
+
+func (c *cluster) runOnce(h *host, name string, args ...string) {
+	cmd := h.Command(args...)
+	cmd.Env = h.Env()
+	cmd.Stdout = &logWriter{recorder: c.recorder, source: h.Name + "/" + name}
+	cmd.Stderr = cmd.Stdout
+	c.logf(h.Name+"/"+name, "[%v]", cmd.Run())
+}
+
+// blockSnapshots restarts Redis with a directory in its snapshot's place. The restart makes it ask for a
+// full sync, which then fails again and again, as on a full disk.
+func (c *cluster) blockSnapshots(h *host) (undo func()) {
+	defer stopUnit(h, "redis", syscall.SIGKILL)()
+	snapshot := h.Path("data/dump.rdb")
+	remove := func() {
+		if err := os.Remove(snapshot); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			c.t.Error(err)
+		}
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	remove()
+	if err := os.Mkdir(snapshot, 0o700); err != nil {
+		c.t.Error(err)
+	}
+	return remove
+}
+
+func (c *cluster) dropPackets(f Fault, h *host) (undo func()) {
+	var matches []string
+	switch {
+	case f.Kind == Lossy:
+		matches = []string{"numgen random mod 100 < " + f.What}
+	case f.Kind == MTU:
+		matches = []string{"tcp dport 6379 ip length > " + f.What}
+	case f.What == "all":
+		matches = []string{""}
+	default:
+		matches = []string{"meta l4proto { tcp, udp } th sport " + f.What, "meta l4proto { tcp, udp } th dport " + f.What}
+	}
+	var undos []func()
+	for _, other := range c.hosts {
+		isSpared := f.Kind == Bridge && other.Name != NextHost(h.Name)
+		if other == h || isSpared {
+			continue
+		}
+		for _, match := range matches {
+			if f.Kind != Deaf {
+				undos = append(undos, c.lan.Drop(h.Machine, other.Machine, match))
+			}
+			if f.Kind != Mute && f.Kind != MTU {
+				undos = append(undos, c.lan.Drop(other.Machine, h.Machine, match))
+			}
+		}
+	}
+	return func() {
+		for _, undo := range undos {
+			undo()
+		}
+	}
+}
