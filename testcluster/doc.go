@@ -76,6 +76,7 @@
 //	clock off or stepped by an hour         V      TestMembershipToleratesAWrongClock
 //	slow and many HTTP clients              V L p  TestEndpointUnderAttackStaysResponsive; TestStalledClientsStarveNobody in package agent/internal/httpapi
 //	random faults, one after the other      V P    TestSoakConvergesWithoutLeaksUnderRandomFaults, TestSoakOfProcessesConvergesUnderRandomFaults
+//	overlapping faults, with Sentinel       P      TestRandomOverlappingFaults in package robustness
 //	random faults, and every order of them         TestRandomFaultsKeepInvariantsAndViewsConverge, TestInvariantsHoldInEveryEventOrder in package cluster/internal/core
 //
 // The tests with random loss or random faults run only in .ci/night, or with PEER_TEST_TIER=long.
