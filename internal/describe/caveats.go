@@ -70,5 +70,10 @@ func Caveats(s api.Status) string {
 			parts = append(parts, caveat)
 		}
 	}
+	// A pause ends by itself, so it comes last, where a narrow screen cuts the text off.
+	pause := warningCaveats[warning.RedisNewPrimary]
+	if i := slices.Index(parts, pause); i >= 0 {
+		parts = append(slices.Delete(parts, i, i+1), pause)
+	}
 	return strings.Join(parts, " and ")
 }
