@@ -181,7 +181,7 @@ func runRedisAdmin(inv *invocation, nextStep string, run func(context.Context, *
 	inv.Warn(result.Warnings)
 	if !isText {
 		body, _ := json.Marshal(result) // it has only strings and booleans
-		return errors.Join(runErr, inv.Print(format, output.Document{Body: body, Names: []string{result.Primary}}))
+		return errors.Join(runErr, inv.Print(format, output.Document{Body: append(body, '\n'), Names: []string{result.Primary}}))
 	}
 	if runErr != nil {
 		return runErr
