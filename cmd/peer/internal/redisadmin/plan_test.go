@@ -30,11 +30,11 @@ var (
 func ipOf(host string) string { return fmt.Sprint("10.0.0.", host[0]-'a'+1) }
 
 func usersWith(passwords ...string) []string {
-	rules := "user default on"
+	rules := []string{"user default on"}
 	for _, password := range passwords {
-		rules += " " + hashRule(password)
+		rules = append(rules, hashRule(password))
 	}
-	return []string{rules}
+	return []string{strings.Join(rules, " ")}
 }
 
 var openUsers = []string{"user default on nopass ~* +@all"}
