@@ -110,11 +110,16 @@ func runHandover(inv *invocation) error {
 }
 
 // signalContext returns a context that SIGINT or SIGTERM cancels, with a cause that carries the
-// exit code.
-func signalContext(parent context.Context) (ctx context.Context, stop func()) {
+// exit code. The extra signals cancel it too, unless the process was started with them ignored.
+func signalContext(parent context.Context, extra ...os.Signal) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	for _, s := range extra {
+		if !signal.Ignored(s) {
+			signal.Notify(signals, s)
+		}
+	}
 	go func() {
 		select {
 		case s := <-signals:

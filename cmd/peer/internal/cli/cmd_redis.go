@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"os/signal"
 	"syscall"
 	"time"
 
@@ -175,7 +174,8 @@ func runRedisAdmin(inv *invocation, nextStep string, run func(context.Context, *
 	if err != nil {
 		return err
 	}
-	ctx, stop := cancelOnSignal(inv)
+	// The change in progress is completed after a signal, even if the terminal has gone away.
+	ctx, stop := signalContext(inv, syscall.SIGHUP, syscall.SIGPIPE)
 	defer stop()
 	result, runErr := run(ctx, admin)
 	inv.Warn(result.Warnings)
@@ -232,30 +232,4 @@ func redisAdminConfig(inv *invocation) (redisadmin.Config, error) {
 		}
 	}
 	return cfg, nil
-}
-
-// cancelOnSignal returns a context that a signal ends, so that the change in progress is completed. A
-// broken pipe counts too, because the terminal may go away during a switch.
-func cancelOnSignal(parent context.Context) (ctx context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(parent)
-	signals := make(chan os.Signal, 1)
-	for _, s := range []os.Signal{os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE} {
-		if !signal.Ignored(s) {
-			signal.Notify(signals, s)
-		}
-	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		select {
-		case s := <-signals:
-			cancel(exit.BySignal(s))
-		case <-ctx.Done():
-		}
-	}()
-	return ctx, func() {
-		signal.Stop(signals)
-		cancel(nil)
-		<-done
-	}
 }
