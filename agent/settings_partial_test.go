@@ -13,7 +13,7 @@ func TestPartialConfigReadIgnoresErrorsInOtherSettings(t *testing.T) {
 	for text, counts := range map[string]bool{
 		"services: [{name: web, prot: 80}]":              false,
 		"services: [{name: [web], port: x}]":             false,
-		"service: [{name: web}]":                         false,
+		"servces: [{name: web}]":                         false,
 		"services:\n- name: redis\nport: 80":             false,
 		"services:\n  - name: web\n\tcheck: {http: [}\n": false,
 		"bnd: x":                        false,
