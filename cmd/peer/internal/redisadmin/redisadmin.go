@@ -15,7 +15,6 @@ import (
 	"net"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -232,8 +231,10 @@ func (a *Admin) apply(ctx context.Context, c Change) (warning string, err error)
 	if err == nil || doneByAnotherRun {
 		return "", nil
 	}
-	reason, _, _ := strings.Cut(err.Error(), ", with args") // the arguments may include a password
-	return "", fmt.Errorf("%s: failed to %s: %s; check its log, and run this command again", c.Server, c.Summary, reason)
+	if redis.HasErrorPrefix(err, "unknown command") { // this error quotes the arguments, which may include a password
+		return "", fmt.Errorf("%s: failed to %s: a command is disabled; remove rename-command from its configuration", c.Server, c.Summary)
+	}
+	return "", fmt.Errorf("%s: failed to %s: %w; check its log, and run this command again", c.Server, c.Summary, err)
 }
 
 // send sends commands in one write, and returns the first error.
