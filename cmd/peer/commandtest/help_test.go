@@ -18,7 +18,11 @@ func helpPages(t *testing.T) map[string]string {
 	_, pages["peer"], _ = runInProcess(t, nil, "help")
 	for all := cli.App().Commands; len(all) > 0; all = append(all[1:], all[0].Subcommands...) {
 		words := strings.Fields(all[0].FullName())
-		_, pages[strings.Join(words, "-")], _ = runInProcess(t, nil, append([]string{"help"}, words[1:]...)...)
+		args := append([]string{"help"}, words[1:]...)
+		if all[0].FullName() == "peer redis" { // peer help redis is a page of the manual
+			args = []string{"redis", "--help"}
+		}
+		_, pages[strings.Join(words, "-")], _ = runInProcess(t, nil, args...)
 	}
 	return pages
 }
