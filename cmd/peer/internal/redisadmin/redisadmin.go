@@ -150,6 +150,9 @@ const (
 	pollInterval = 500 * time.Millisecond
 	// repeatInterval gives a change time to show in the reports. A Sentinel pings once a second.
 	repeatInterval = 5 * time.Second
+	// maxFailures is how many failures in a row end a command. A change of Redis's addresses resets the new
+	// connections of other runs, and can itself fail at the moment when Redis forks.
+	maxFailures = 3
 )
 
 // reconcile carries out plans until one has nothing left to do.
@@ -159,6 +162,15 @@ func (a *Admin) reconcile(ctx context.Context, nextPlan func(done []Change) plan
 	lastMade := map[string]time.Time{}
 	var lastWait string
 	var changeWarnings []string
+	failures := 0
+	pauseToRetry := func() bool {
+		failures++
+		if failures >= maxFailures {
+			return false
+		}
+		retry.Sleep(ctx, pollInterval)
+		return true
+	}
 	for {
 		p := nextPlan(result.Changes)
 		if ctx.Err() != nil {
@@ -173,6 +185,9 @@ func (a *Admin) reconcile(ctx context.Context, nextPlan func(done []Change) plan
 			result.Waiting = p.wait
 			return result, p.err
 		}
+		if code, _ := exit.CodeOf(p.err); code == exit.Unavailable && pauseToRetry() {
+			continue
+		}
 		if len(p.changes) > 0 {
 			c := p.changes[0]
 			id := c.Server + ": " + c.Summary
@@ -180,9 +195,13 @@ func (a *Admin) reconcile(ctx context.Context, nextPlan func(done []Change) plan
 			mayRepeat := time.Since(previous) >= repeatInterval && time.Now().Before(deadline)
 			if !isRepeat || mayRepeat {
 				warning, err := a.apply(ctx, c)
+				if err != nil && c.apply == nil && pauseToRetry() { // a handover would pause the writes again
+					continue
+				}
 				if err != nil {
 					return result, err
 				}
+				failures = 0
 				if warning != "" {
 					changeWarnings = append(changeWarnings, warning)
 				}
@@ -201,6 +220,7 @@ func (a *Admin) reconcile(ctx context.Context, nextPlan func(done []Change) plan
 			lastWait = p.wait
 			a.cfg.OnWait(p.wait)
 		}
+		failures = 0
 		retry.Sleep(ctx, pollInterval)
 	}
 }
