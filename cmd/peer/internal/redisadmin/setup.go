@@ -281,6 +281,11 @@ func (s *setup) configureServer(primary node) error {
 		s.change(server, "follow the primary at "+primary.addr, command{"REPLICAOF", hostOf(primary.addr), portOf(primary.addr)})
 	}
 	if !server.listens {
+		// Redis forks when a sync ends. A child that has just begun still holds the port, so Redis could bind
+		// neither its new addresses nor its old ones.
+		if server.follows(primary.addr) && !server.isConnected() && len(s.changes) == earlier {
+			return waitf("%s is copying the data of the primary at %s; if this lasts, check its log and the firewall", server.label, primary.addr)
+		}
 		s.change(server, "listen on all addresses", command{"CONFIG", "SET", "bind", "* -::*"})
 	}
 	info := server.info

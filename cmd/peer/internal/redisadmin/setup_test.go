@@ -62,7 +62,12 @@ func TestSetupPlan(t *testing.T) {
 		"a cache":                {freshSite("a"), func(s *site) { s.server["a"].config["maxmemory-policy"] = "allkeys-lru" }, refused("exit 77: redis-a evicts")},
 		"Redis 6.0":              {freshSite("a"), func(s *site) { s.server["a"].info["redis_version"] = "6.0.16" }, refused("exit 77: redis-a has version")},
 		"no Redis":               {freshSite("a"), func(s *site) { s.server["a"] = &node{err: errRefused} }, refused("exit 69: redis-a does not respond")},
-		"a Sentinel on loopback": {freshSite("a"), func(s *site) { s.sentinel["a"].listens = false }, refused("exit 77: sentinel-a does not listen")},
+		"a first sync is running": {runningSite("c"), func(s *site) {
+			s.server["c"].listens = false
+			s.server["c"].info["master_link_status"] = "down"
+		}, []string{"wait: redis-c is copying the data"}},
+		"the first sync has ended": {runningSite("c"), func(s *site) { s.server["c"].listens = false }, []string{"redis-c: listen on all"}},
+		"a Sentinel on loopback":   {freshSite("a"), func(s *site) { s.sentinel["a"].listens = false }, refused("exit 77: sentinel-a does not listen")},
 		"somebody else's Sentinel": {
 			freshSite("a"), func(s *site) { s.sentinel["a"].watched = []string{"shop"} }, refused("exit 77: sentinel-a already monitors shop"),
 		},
