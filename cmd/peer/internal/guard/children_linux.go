@@ -19,9 +19,18 @@ type treeWalk struct {
 // listedDescendants returns this process's descendants without reading the host's other processes,
 // so that hundreds of guards can stop at once. If ok is false, the caller must scan /proc.
 //
-// The kernel does not promise complete lists. Use the result only for reports, or to send TERM in a
-// stop that ends with ECHILD or with a KILL that is based on a scan.
-func listedDescendants() (found []process, ok bool) { return settledTree(walkChildren) }
+// The kernel does not promise complete lists. Never conclude from them that a command is gone: only
+// ECHILD or a scan shows that.
+func listedDescendants() (found []process, ok bool) {
+	return settledTree(func() (treeWalk, bool) { return walkChildren(func(process) {}) })
+}
+
+// visitDescendants is listedDescendants for a caller that cannot wait until the tree has settled. It
+// calls visit whenever a walk finds a process.
+func visitDescendants(visit func(process)) (ok bool) {
+	_, ok = settledTree(func() (treeWalk, bool) { return walkChildren(visit) })
+	return ok
+}
 
 // settledTree repeats walk until it gives the same result twice in a row. A walk misses a process if
 // a sibling, its parent or its parent's thread exits meanwhile, and such an exit changes the next walk.
@@ -42,8 +51,9 @@ func settledTree(walk func() (treeWalk, bool)) (found []process, ok bool) {
 }
 
 // walkChildren lists this process's descendants once. readable is false if one of them has vanished
-// meanwhile, or if the kernel lacks CONFIG_PROC_CHILDREN.
-func walkChildren() (w treeWalk, readable bool) {
+// meanwhile, or if the kernel lacks CONFIG_PROC_CHILDREN. visit gets each process before its threads are
+// read, because there may be thousands of them.
+func walkChildren(visit func(process)) (w treeWalk, readable bool) {
 	for parents := []string{"self"}; len(parents) > 0; parents = parents[1:] {
 		dir := "/proc/" + parents[0] + "/task/"
 		threads, err := os.ReadDir(dir)
@@ -61,6 +71,7 @@ func walkChildren() (w treeWalk, readable bool) {
 				if !ok {
 					return w, false
 				}
+				visit(child)
 				w.processes = append(w.processes, child)
 				parents = append(parents, name)
 			}

@@ -1,6 +1,9 @@
 package guard
 
 import (
+	"os/exec"
+	"slices"
+	"strconv"
 	"strings"
 	"testing"
 )
@@ -38,5 +41,28 @@ func TestListsOfChildrenAreTrustedOnlyWhenTwoWalksAgree(t *testing.T) {
 		if got.String() != c.want {
 			t.Errorf("%s: the walks %q result in %q, want %q", name, c.walks, &got, c.want)
 		}
+	}
+}
+
+// Reading the lists of thousands of threads would delay KILL.
+func TestWalkVisitsAProcessBeforeItReadsItsThreads(t *testing.T) {
+	child := exec.CommandContext(t.Context(), "sleep", "60")
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	pid := child.Process.Pid
+	sawThread := false
+	settledTree(func() (treeWalk, bool) {
+		w, readable := walkChildren(func(p process) {
+			if p.pid == pid {
+				_ = child.Process.Kill()
+				_ = child.Wait()
+			}
+		})
+		sawThread = sawThread || slices.Contains(w.threads, strconv.Itoa(pid))
+		return w, readable
+	})
+	if child.ProcessState == nil || sawThread {
+		t.Errorf("visited: %v, thread read: %v; want the visit to end the child first", child.ProcessState != nil, sawThread)
 	}
 }

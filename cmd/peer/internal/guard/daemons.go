@@ -122,6 +122,28 @@ func (s *supervisor) leftoversForTerm() []process {
 	return slices.DeleteFunc(all, func(p process) bool { return p.dead || s.ownsGroup(p.group) })
 }
 
+// killLeftovers sends KILL to the leftovers, and returns what signalEach does. On a host with thousands
+// of processes, a scan of /proc would outlast the lease. So if all descendants must end, it kills each
+// as soon as the kernel lists it. The guard repeats that until it has no child left.
+func (s *supervisor) killLeftovers() (hit, denied bool) {
+	var targets []process
+	seen := map[int]bool{s.witnessPID: true}
+	kill := func(p process) {
+		if seen[p.pid] || p.dead || s.ownsGroup(p.group) {
+			return
+		}
+		_ = syscall.Kill(p.pid, syscall.SIGKILL)
+		seen[p.pid] = true
+		targets = append(targets, p)
+	}
+	if !s.stopDaemons || !visitDescendants(kill) {
+		for _, p := range s.leftovers() {
+			kill(p)
+		}
+	}
+	return s.signalEach(targets, syscall.SIGKILL) // again, for the result and one message about them all
+}
+
 // warnAboutDaemons names what a failed command or a planned stop leaves running, because part of the
 // job can look like a daemon: one whose wrapper was killed unnoticed, or a task started during the stop.
 func (s *supervisor) warnAboutDaemons() {

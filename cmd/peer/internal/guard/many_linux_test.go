@@ -88,14 +88,7 @@ func TestStopDoesNotReadUnrelatedProcesses(t *testing.T) {
 	g := start(`setsid sh -c 'echo $$ >$D/far; exec sleep 60' & trap '' TERM; echo >$D/ready; exec sleep 60`)
 	await(t, dir+"/ready", "\n")
 	far := pidIn(t, dir+"/far")
-	reads := func() (n int) {
-		text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", parentOf(t, g.PID())))
-		_, rest, _ := strings.Cut(string(text), "syscr:")
-		if _, err := fmt.Sscan(rest, &n); err != nil {
-			t.Fatalf("cannot count the guard's reads: %v", err)
-		}
-		return n
-	}
+	reads := func() int { return readCalls(t, parentOf(t, g.PID())) }
 	before := reads()
 	g.Stop(time.Now().Add(time.Minute))
 	testenv.Eventually(t, "the process in another session has got TERM", func() bool { return !alive(far) })
@@ -104,6 +97,59 @@ func TestStopDoesNotReadUnrelatedProcesses(t *testing.T) {
 	}
 	if !alive(other.PID()) {
 		t.Error("another guard's command was stopped")
+	}
+}
+
+// readCalls returns the number of read calls by a process and by the children that it has reaped.
+func readCalls(t *testing.T, pid int) (n int) {
+	t.Helper()
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	_, rest, _ := strings.Cut(string(text), "syscr:")
+	if _, err := fmt.Sscan(rest, &n); err != nil {
+		t.Fatalf("cannot count the guard's reads: %v", err)
+	}
+	return n
+}
+
+// On a host with thousands of processes, reading them all takes longer than the time between KILL and
+// the end of the lease.
+func TestKillAtTheDeadlineDoesNotReadUnrelatedProcesses(t *testing.T) {
+	slow.Test(t)
+	const bystanders = 400
+	const oneScan = 2 * bystanders // a file takes two reads
+	_, dir := startWithoutTimeouts(t, fmt.Sprintf(`for i in $(seq %d); do sleep 60 & done; echo >$D/others; wait`, bystanders), true)
+	await(t, dir+"/others", "\n")
+	conn, err := os.Open(os.DevNull)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	for name, planned := range map[string]bool{"the command runs": false, "a planned stop waits for the child": true} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			g, err := run(t, `setsid sh -c 'trap "" TERM; echo $$ >$D/far; exec sleep 60' & wait`, func(c *guard.Config) {
+				c.Env = append(c.Env, "D="+dir)
+				c.Conn, _ = conn.SyscallConn() // keeps the guard alive until Dismiss
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			far := pidIn(t, dir+"/far")
+			guardPID := parentOf(t, g.PID())
+			if planned {
+				g.StopAsPlanned(guard.PlannedStop{Timeout: time.Hour})
+				mustReturn(t, "the wait for the main process", func() { <-g.Exited() })
+			}
+			before := readCalls(t, guardPID)
+			g.Extend(deadlines(0, time.Second))
+			if r := result(t, g); !r.Killed || alive(far) {
+				t.Errorf("Result = %+v, want the process in another session killed", r)
+			}
+			if got := readCalls(t, guardPID) - before; got >= oneScan {
+				t.Errorf("the stop took %d reads, want fewer than the %d of one scan", got, oneScan)
+			}
+			mustReturn(t, "Dismiss", g.Dismiss)
+		})
 	}
 }
 

@@ -387,7 +387,13 @@ func (s *supervisor) onlyDaemonsLeft() bool {
 		leftover := !p.dead && s.sessions.endsWithCommand(p.session)
 		return leftover || s.sessions.undecided(p)
 	}
-	return errors.Is(s.signalGroups(0), syscall.ESRCH) && !slices.ContainsFunc(descendants(0), mustAwait)
+	if !errors.Is(s.signalGroups(0), syscall.ESRCH) {
+		return false
+	}
+	if listed, _ := listedDescendants(); slices.ContainsFunc(listed, mustAwait) {
+		return false // a scan on every poll would delay KILL
+	}
+	return !slices.ContainsFunc(descendants(0), mustAwait)
 }
 
 // stop sends TERM once, and schedules KILL for the earliest of kill, the deadline, and the end
@@ -469,7 +475,7 @@ func (s *supervisor) checkDeadlines() {
 			s.searchUntilDeadline(func() { s.sessions.cleanupTimedOut(descendants(0)) })
 		}
 		err := s.signalGroups(syscall.SIGKILL)
-		hit, denied := s.signalEach(s.leftovers(), syscall.SIGKILL)
+		hit, denied := s.killLeftovers()
 		if hit || err == nil {
 			s.reportKill()
 		}

@@ -49,6 +49,8 @@ func descendants(uint64) []process { return nil }
 
 func listedDescendants() ([]process, bool) { return nil, false }
 
+func visitDescendants(func(process)) bool { return false }
+
 func lastPID() int { return 0 }
 
 func adoptedPIDs() []int { return nil }
