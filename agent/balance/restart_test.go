@@ -42,9 +42,10 @@ func TestWatchKeepsLastViewWhileAgentIsDown(t *testing.T) {
 		}
 		// The agent returns with the same instance ID, as after a broken connection.
 		a.up()
-		time.Sleep(5*time.Second + time.Millisecond)
-		if v := w.View(); v.Err != nil || v.Tries != 0 || v.Age() > 5*time.Second {
-			t.Errorf("View() after the agent returned: Err = %v, Tries = %d; want a fresh view with no error and Tries = 0", v.Err, v.Tries)
+		const wait = 5*time.Second + time.Millisecond
+		time.Sleep(wait)
+		if v := w.View(); v.Err != nil || v.Tries != 0 || v.Age() > wait {
+			t.Errorf("View() %v after the agent returned: Err = %v, Tries = %d, age %v; want a view from since then, with no error and Tries = 0", wait, v.Err, v.Tries, v.Age())
 		}
 		synctest.Wait()
 		expect(t, "OnChange calls", strings.Join(updates, ", "), "2 false, 2 true, 2 false")
