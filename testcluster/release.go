@@ -32,6 +32,7 @@ var Releases = []Release{
 	{"v0.13.0", "5f3e3871493d54ad5887db879816adc30317d9ae"},
 	{"v0.14.0", "00fcb8996a5dd05ccdd7e717ecdc356179fec756"},
 	{"v0.15.0", "0c4e8652ae09bc91e88d29990ea93e294803e82e"},
+	{"v0.16.0", "3a4c10b5a67a6927f724391f5a78c9543624334c"},
 }
 
 // LastRelease returns the newest release. Tests upgrade from it and roll back to it.

@@ -44,6 +44,9 @@ func (f facts) addCommand(t *testing.T, p peer, command string) {
 		return
 	}
 	help := p.run(t, nil, strings.Fields("help "+command)...).stdout
+	if strings.HasPrefix(help, "# ") { // a page of the manual, which may share its name with a command
+		help = p.run(t, nil, strings.Fields(command+" --help")...).stdout
+	}
 	if !strings.HasPrefix(help, "peer "+command+":") {
 		return
 	}

@@ -61,10 +61,7 @@ var ciTests = []string{
 
 // patches fix flaky tests in the release. The failures are intermittent, so a patch, unlike an
 // accepted difference, does not need a test that fails without it.
-var patches = []edit{
-	// These wall-clock limits hold only on an idle machine. The tests still check the causes.
-	{commandDir + "/main_test.go", "slow.FullEnabled() && took > limit", "slow.FullEnabled() && false"},
-}
+var patches []edit
 
 // TestLastReleaseCommandTestsStillPass runs the last release's scripts, and its tests of lock, elect and
 // watch, against the binary of this tree. The agents and lock clients that those tests start in

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -247,6 +248,11 @@ func dumpRedis(t *testing.T, addr string) redisDump {
 		}
 	}
 	return dump
+}
+
+// has reports whether d contains key.
+func (d redisDump) has(key string) bool {
+	return slices.ContainsFunc(d.Commands, func(command []string) bool { return command[1] == key })
 }
 
 func (d redisDump) write(t *testing.T, dir string) {

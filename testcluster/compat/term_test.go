@@ -1,7 +1,9 @@
 package compat_test
 
 import (
+	"bufio"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -19,24 +21,50 @@ const (
 	majorityConfig = "redis: {majority_of: 3}"
 	majorityDir    = "majority" // in a release's testdata, since v0.14.0
 	termKey        = "peer:term"
-	notesKey       = termKey + ":notes" // since v0.15.0
+	notesKey       = termKey + ":notes"     // since v0.15.0
+	heartbeatKey   = termKey + ":heartbeat" // since v0.16.0
 )
 
 // recordTerm saves the keys in which an agent with redis.majority_of records the current primary.
 func recordTerm(t *testing.T, p peer, release string) {
 	addr := testredis.StartReplicated(t).Addr()
-	p.start(t, p.agentDir(t, majorityConfig), "a", storedIP, "--redis", "redis://"+addr)
+	a := p.start(t, p.agentDir(t, majorityConfig), "a", storedIP, "--redis", "redis://"+addr)
 	rdb := redis.NewClient(&redis.Options{Addr: addr})
 	defer rdb.Close()
 	if !eventually(func() bool { return rdb.Get(t.Context(), notesKey).Val() != "" }) {
 		t.Fatalf("the agent has not written %s", notesKey)
 	}
+	recordTombstone(t, a, rdb)
+	recordHeartbeat(t, rdb)
 	dump := dumpRedis(t, addr)
 	info := rdb.InfoMap(t.Context())
 	dump.ReplicationID = info.Item("Replication", "master_replid")
 	dump.RunID = info.Item("Server", "run_id")
 	dump.FullSyncs = info.Item("Stats", "sync_full")
 	dump.write(t, filepath.Join(release, majorityDir))
+}
+
+// recordHeartbeat makes an agent (v0.16.0 or later) start the term's heartbeat, and waits until a majority
+// has confirmed it.
+func recordHeartbeat(t *testing.T, rdb *redis.Client) {
+	for range 3 {
+		conn, err := net.Dial("tcp", rdb.Options().Addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprint(conn, "SYNC\r\n")
+		_, err = bufio.NewReader(conn).ReadString('$')
+		conn.Close()
+		if err != nil {
+			t.Fatalf("no snapshot arrived: %v", err)
+		}
+	}
+	if !eventually(func() bool {
+		heartbeat := rdb.Get(t.Context(), heartbeatKey).Val()
+		return heartbeat != "" && !strings.HasSuffix(heartbeat, "|0")
+	}) {
+		t.Fatalf("the agent has not confirmed %s", heartbeatKey)
+	}
 }
 
 // addTerm adds how an agent reads the release's term, and what it writes after a failover. Releases
@@ -65,14 +93,52 @@ func (f facts) addTerm(t *testing.T, p peer, release string) {
 			notes, _ := primary.Get(notesKey)
 			f.add("notes on the term "+situation, notes)
 		}
+		if dump.has(heartbeatKey) {
+			f.add("heartbeat "+situation, awaitHeartbeat(primary, dump.Time.Add(time.Minute)))
+		}
 		a.kill()
 	}
+	if dump.has(heartbeatKey) {
+		f.addLease(t, p, dump)
+		f.addTombstones(t, p, dump)
+	}
+}
+
+// awaitHeartbeat returns the heartbeat once it is confirmed up to now, the time on m's frozen clock. If
+// that never happens, the value shows up as a lost fact.
+func awaitHeartbeat(m *miniredis.Miniredis, now time.Time) (heartbeat string) {
+	eventually(func() bool {
+		heartbeat, _ = m.Get(heartbeatKey)
+		return strings.HasSuffix(heartbeat, fmt.Sprint("|", now.UnixMilli()))
+	})
+	return heartbeat
+}
+
+// addLease adds whether the stored heartbeat carries the term through full syncs that would otherwise
+// end it.
+func (f facts) addLease(t *testing.T, p peer, dump redisDump) {
+	dump.FullSyncs = "99"
+	primary := dump.restore(t, 0)
+	dump.actAsPrimary(primary, dump.ReplicationID)
+	a := p.start(t, p.agentDir(t, majorityConfig), "a", storedIP, "--redis", "redis://"+primary.Addr())
+	defer a.kill()
+	var notes string
+	eventually(func() bool {
+		notes, _ = primary.Get(notesKey)
+		return strings.Contains(notes, "|99|99|")
+	})
+	f.add("notes on the term after full syncs during its heartbeat", notes)
 }
 
 // actAsPrimary makes m pose as the server of d, with this replication id and two replicas that confirm
 // every write.
 func (d redisDump) actAsPrimary(m *miniredis.Miniredis, id string) {
-	m.Server().SetPreHook(func(c *server.Peer, command string, _ ...string) (answered bool) {
+	m.Server().SetPreHook(d.primaryHook(id))
+}
+
+// primaryHook answers the commands for actAsPrimary.
+func (d redisDump) primaryHook(id string) server.Hook {
+	return func(c *server.Peer, command string, _ ...string) (answered bool) {
 		switch command {
 		case "INFO":
 			c.WriteBulk("role:master\r\nconnected_slaves:2\r\nmaster_replid:" + id + "\r\n" +
@@ -85,5 +151,5 @@ func (d redisDump) actAsPrimary(m *miniredis.Miniredis, id string) {
 			return false
 		}
 		return true
-	})
+	}
 }

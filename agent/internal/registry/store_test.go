@@ -36,7 +36,7 @@ func mustRegister(t *testing.T, r *Registry, s Service) {
 // The state file of every release loads completely, and is written back in a format that the
 // release can read.
 func TestFilesOfReleasesLoadAndAreRewrittenCompatibly(t *testing.T) {
-	for _, release := range []string{"v0.1.0", "v0.2.0", "v0.3.0", "v0.4.0", "v0.5.0", "v0.6.0", "v0.7.0", "v0.8.0", "v0.9.0", "v0.10.0", "v0.11.0", "v0.12.0", "v0.13.0", "v0.14.0", "v0.15.0"} {
+	for _, release := range []string{"v0.1.0", "v0.2.0", "v0.3.0", "v0.4.0", "v0.5.0", "v0.6.0", "v0.7.0", "v0.8.0", "v0.9.0", "v0.10.0", "v0.11.0", "v0.12.0", "v0.13.0", "v0.14.0", "v0.15.0", "v0.16.0"} {
 		data, err := os.ReadFile("../../../testcluster/compat/testdata/" + release + "/agent/data/services.json")
 		if err != nil {
 			t.Fatal(err)
