@@ -17,10 +17,11 @@ import (
 
 func keyringCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:          "keyring",
-		Synopsis:      "list|rotate|install|use|remove …",
-		ShortSynopsis: "list|rotate|install|use|remove …",
-		Summary:       "show or change the gossip keys",
+		Name:           "keyring",
+		HandlesSecrets: true,
+		Synopsis:       "list|rotate|install|use|remove …",
+		ShortSynopsis:  "list|rotate|install|use|remove …",
+		Summary:        "show or change the gossip keys",
 		Description: `
 Shows and changes the gossip keys of the whole cluster while it runs. Keys are identified by
 their fingerprints; the keys themselves are never shown.`,

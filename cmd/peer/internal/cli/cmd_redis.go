@@ -36,10 +36,11 @@ edit no files and install nothing. You can interrupt them, and run them again.`,
 			peer redis setup
 			# before you reboot one of them
 			peer redis switch`,
-		ExitCodes:   redisExitCodes,
-		Group:       groupSetup,
-		Page:        "redis",
-		Subcommands: []*cmdline.Command{redisSetupCommand(), redisSwitchCommand(), redisPasswordCommand()},
+		ExitCodes:      redisExitCodes,
+		HandlesSecrets: true,
+		Group:          groupSetup,
+		Page:           "redis",
+		Subcommands:    []*cmdline.Command{redisSetupCommand(), redisSwitchCommand(), redisPasswordCommand()},
 	}
 }
 

@@ -44,6 +44,9 @@ type Command struct {
 	// Disruptive marks a command that stops an agent, running work or a service's traffic.
 	// Such a command is never suggested for a typo.
 	Disruptive bool
+	// HandlesSecrets marks a command, with its subcommands, that deals with passwords or keys. Its errors
+	// never repeat a stray argument, which may be one.
+	HandlesSecrets bool
 	// RunsChild marks a command that runs a child process, given by the user after `--` and called
 	// COMMAND in the help. Run then gets all arguments, including `--`, and must validate how many
 	// there are.
@@ -54,11 +57,13 @@ type Command struct {
 	parentPrefix string // the parent command's name and a space, or ""
 }
 
-// LinkParents records in each subcommand the name of its parent. It returns the given commands.
+// LinkParents records in each subcommand the name of its parent, and whether that handles secrets.
+// It returns the given commands.
 func LinkParents(all ...*Command) []*Command {
 	for _, cmd := range all {
 		for _, sub := range cmd.Subcommands {
 			sub.parentPrefix = cmd.Name + " "
+			sub.HandlesSecrets = sub.HandlesSecrets || cmd.HandlesSecrets
 			sub.Page = cmp.Or(sub.Page, cmd.Page)
 		}
 	}

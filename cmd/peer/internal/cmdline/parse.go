@@ -135,6 +135,8 @@ func (cmd *Command) invoke(c *Call, words []string) error {
 	switch {
 	case cmd.Run == nil && len(ownArgs) == 0:
 		return exit.Usagef("a subcommand is missing; choose one of: %s", strings.Join(Names(cmd.Subcommands), ", "))
+	case cmd.Run == nil && cmd.HandlesSecrets && spell.Nearest(ownArgs[0], Names(cmd.Subcommands)) == "":
+		return exit.Usagef("unknown subcommand; choose one of: %s", strings.Join(Names(cmd.Subcommands), ", "))
 	case cmd.Run == nil:
 		return UnknownCommandError(cmd.Name+" ", ownArgs[0], cmd.Subcommands)
 	}
@@ -226,6 +228,8 @@ func (cmd *Command) checkFlags(c *Call) error {
 func (cmd *Command) checkArgs(args []string, separated bool) error {
 	for i, s := range args {
 		switch a, ok := cmd.arg(i); {
+		case !ok && cmd.HandlesSecrets:
+			return exit.Usagef("unexpected argument, which is not shown because it may be a secret; passwords and keys are read from files")
 		case a.Kind != Path && !utf8.ValidString(s):
 			return exit.Usagef("argument %q is not UTF-8 text", s)
 		case cmd.RunsChild && len(s) > 1 && s[0] == '-':
