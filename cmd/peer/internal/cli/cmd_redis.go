@@ -35,7 +35,7 @@ edit no files and install nothing. You can interrupt them, and run them again.`,
 			# on each of the three hosts
 			peer redis setup
 			# before you reboot one of them
-			peer redis switch`,
+			peer redis switch --until-safe`,
 		ExitCodes:      redisExitCodes,
 		HandlesSecrets: true,
 		Group:          groupSetup,
@@ -84,21 +84,26 @@ func redisSwitchCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:       "switch",
 		Disruptive: true,
-		Synopsis:   redisSynopsis,
+		Synopsis:   "[--until-safe] " + redisSynopsis,
 		Summary:    "move the primary off this host",
 		Description: `
-Makes sure that this host does not run the primary. If it does, the command pauses all writes
-for a second or two, while Sentinel promotes a replica that has caught up. No lock is lost.
+Makes sure that this host does not run the primary. If it does, the command waits until the
+replicas have caught up, and pauses all writes for a second or two while Sentinel promotes
+one. It fails if the new primary lacks a write. With redis.majority_of, new locks are then
+paused for their time to live.
+
+On any host, the command warns if locks would stop without that host. With --until-safe, it
+first waits until they would not, and exits with status 75 if --wait runs out.
 
 If peer's Redis user lacks the rights, pass an administrator's credentials in
 PEER_REDIS_USERNAME, PEER_REDIS_PASSWORD_FILE and PEER_REDIS_SENTINEL_PASSWORD_FILE.`,
 		Examples: `
-			peer redis switch && reboot`,
+			peer redis switch --until-safe && reboot`,
 		ExitCodes: redisExitCodes,
-		Flags:     redisFlags(),
+		Flags:     redisFlags(cmdline.Flag{Name: "until-safe", Kind: cmdline.Switch, Usage: "first wait until locks would keep working without this host"}),
 		Run: action(func(inv *invocation) error {
 			return runRedisAdmin(inv, "", func(ctx context.Context, admin *redisadmin.Admin) (redisadmin.Result, error) {
-				return admin.Switch(ctx)
+				return admin.Switch(ctx, inv.Bool("until-safe"))
 			})
 		}),
 	}
@@ -220,7 +225,7 @@ func redisAdminConfig(inv *invocation) (redisadmin.Config, error) {
 	paths := redisconn.Paths{Password: r.PasswordFile, SentinelPassword: r.SentinelPasswordFile, CA: r.TLS.CAFile, Cert: r.TLS.CertFile, Key: r.TLS.KeyFile}
 	cfg := redisadmin.Config{
 		Settings:   redisconn.Settings{URL: r.URL, Username: r.Username, ServerName: r.TLS.ServerName, Files: &redisconn.Files{Paths: paths}},
-		MajorityOf: r.MajorityOf, DryRun: inv.Bool("dry-run"), Wait: inv.Duration("wait"),
+		MajorityOf: r.MajorityOf, WaitReplicas: r.WaitReplicas, DryRun: inv.Bool("dry-run"), Wait: inv.Duration("wait"),
 		Lookup: net.DefaultResolver.LookupNetIP, Dial: new(net.Dialer).DialContext,
 	}
 	addrs, err := net.InterfaceAddrs()

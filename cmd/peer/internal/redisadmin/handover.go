@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -11,7 +12,6 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/redisconn"
-	"github.com/peerhq/peer/internal/sentinelview"
 )
 
 const (
@@ -21,6 +21,10 @@ const (
 	catchUpTimeout = 3 * time.Second
 	// handOverPollInterval is the period of Sentinel's own timer.
 	handOverPollInterval = 100 * time.Millisecond
+	// A replica that has not answered after these times is judged by its reports to the primary. The second
+	// applies while writes are paused.
+	replicaTimeout       = time.Second
+	pausedReplicaTimeout = 200 * time.Millisecond
 )
 
 var (
@@ -29,117 +33,155 @@ var (
 	dropClients  = command{"CLIENT", "KILL", "TYPE", "normal"}
 )
 
+// A handover is one attempt to have a Sentinel replace the primary.
+type handover struct {
+	*Admin
+	replication                  // the latest state before the failover
+	server, leader *redis.Client // connected to the primary and to the Sentinel
+	from           string        // the primary's address, as the Sentinel knows it
+	pausedAt       int64         // the offset that all promotable replicas have reached in the pause, or 0
+}
+
 // handOver has sentinel replace primary. SENTINEL FAILOVER alone would lose locks, because the old
 // primary keeps accepting writes. So its writes are paused until it has become a replica.
-func (a *Admin) handOver(ctx context.Context, primary, sentinel node) (warning string, err error) {
-	ctx = context.WithoutCancel(ctx) // stopping halfway would leave every application's writes paused
-	server, err := a.connect(ctx, primary.endpoint)
-	if err != nil {
-		return "", exit.WithCode(exit.Unavailable, fmt.Errorf("connect to %s: %w", primary.label, err))
+func (a *Admin) handOver(ctx context.Context, primary, sentinel node) (warnings []string, err error) {
+	h := handover{Admin: a, replication: replication{primary: primary, sentinel: sentinel}, from: sentinel.view.Primary}
+	if h.server, err = a.connectTo(ctx, primary); err != nil {
+		return nil, err
 	}
-	defer server.Close()
-	leader, err := a.connect(ctx, sentinel.endpoint)
-	if err != nil {
-		return "", exit.WithCode(exit.Unavailable, fmt.Errorf("connect to %s: %w", sentinel.label, err))
+	defer h.server.Close()
+	if h.leader, err = a.connectTo(ctx, sentinel); err != nil {
+		return nil, err
 	}
-	defer leader.Close()
-	abort := func(reason error) (string, error) {
-		return "", errors.Join(fmt.Errorf("the primary has not moved: %w", reason), send(ctx, server, resumeWrites))
+	defer h.leader.Close()
+	if err := h.awaitReplicas(ctx); err != nil {
+		return nil, err
 	}
 
+	ctx = context.WithoutCancel(ctx) // stopping halfway would leave every application's writes paused
 	a.cfg.OnWait("writes are paused while " + sentinel.label + " promotes a replica")
 	deadline := time.Now().Add(maxPause - 2*time.Second)
-	if err := send(ctx, server, pauseWrites); err != nil {
-		return abort(fmt.Errorf("pause the writes of %s: %w", primary.label, err))
+	if err := h.startFailover(ctx); err != nil {
+		return nil, h.abort(ctx, err)
 	}
-	lagErr := awaitReplicas(ctx, server)
-	view, err := redisconn.AskSentinel(ctx, leader, a.want.name)
-	isUnderWay := view.Master.HasAnyFlag("failover_in_progress") || view.Primary != sentinel.view.Primary
+	addr, err := h.awaitSuccessor(ctx, deadline)
+	if err != nil {
+		return nil, err
+	}
+	old, warnings, err := a.demoteAt(ctx, h.primary, addr)
+	if err != nil {
+		return warnings, err
+	}
+	successor := a.ask(ctx, scope{}, endpoint{addr: addr, password: a.want.password})
 	switch {
-	case err != nil:
-		return abort(fmt.Errorf("ask %s: %w", sentinel.label, err))
-	case isUnderWay: // another run has started the failover, and needs the pause too
-	case lagErr != nil:
-		return abort(lagErr)
-	default:
-		err := send(ctx, leader, command{"SENTINEL", "FAILOVER", a.want.name})
-		_, isRefusal := errors.AsType[redis.Error](err)
-		if isRefusal && !redis.HasErrorPrefix(err, "INPROG") {
-			return abort(fmt.Errorf("%s has refused the failover (%w); `peer doctor` checks the replicas", sentinel.label, err))
+	case successor.err == nil:
+		return warnings, checkNothingLost(old, successor, h.pausedAt)
+	case !h.hasReached(addr, h.pausedAt):
+		return warnings, lostWrites(successor, fmt.Sprintf("it was not in sync, and does not respond (%v)", successor.err))
+	}
+	return warnings, nil
+}
+
+func (a *Admin) connectTo(ctx context.Context, n node) (*redis.Client, error) {
+	rdb, err := a.connect(ctx, n.endpoint)
+	if err != nil {
+		return nil, exit.WithCode(exit.Unavailable, fmt.Errorf("connect to %s: %w", n.label, err))
+	}
+	return rdb, nil
+}
+
+// refresh asks the primary, the replicas at addrs, and last of all the Sentinel.
+func (h *handover) refresh(ctx context.Context, addrs []string, timeout time.Duration) error {
+	info, err := readInfo(ctx, h.server)
+	if err != nil {
+		return fmt.Errorf("ask %s: %w", h.primary.label, err)
+	}
+	if info["role"] == "master" { // otherwise another run has already demoted it
+		h.primary.info = info
+	}
+	bounded, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	h.replicas = h.askServers(bounded, scope{}, addrs)
+	if h.sentinel.view, err = redisconn.AskSentinel(ctx, h.leader, h.want.name); err != nil {
+		return fmt.Errorf("ask %s: %w", h.sentinel.label, err)
+	}
+	return nil
+}
+
+// isUnderWay reports whether the Sentinel has begun or completed a failover.
+func (h *handover) isUnderWay() bool {
+	return h.sentinel.view.Master.HasAnyFlag("failover_in_progress") || h.sentinel.view.Primary != h.from
+}
+
+// awaitReplicas comes before the pause, so that a replica that lags delays no write. It returns a waitError
+// unless each promotable replica soon has the writes that the primary has now.
+func (h *handover) awaitReplicas(ctx context.Context) error {
+	var written int64
+	for deadline := time.Now().Add(catchUpTimeout); ; time.Sleep(handOverPollInterval) {
+		if err := h.refresh(ctx, h.addrs(), replicaTimeout); err != nil {
+			return waitf("failed to %v", err) // another run may have dropped the connection
+		}
+		if h.isUnderWay() {
+			return waitf("%s is replacing the primary", h.sentinel.label)
+		}
+		if written == 0 {
+			written = h.primary.offset("master_repl_offset")
+		}
+		if err := h.checkCaughtUp(written); err == nil || time.Now().After(deadline) {
+			return err
 		}
 	}
+}
+
+// startFailover pauses the writes, and starts the failover once each promotable replica has them all.
+func (h *handover) startFailover(ctx context.Context) error {
+	if err := send(ctx, h.server, pauseWrites); err != nil {
+		return fmt.Errorf("pause the writes of %s: %w", h.primary.label, err)
+	}
+	responsive := slices.DeleteFunc(slices.Collect(maps.Keys(h.replicas)), func(addr string) bool { return !h.hasAnswered(addr) })
+	for deadline := time.Now().Add(catchUpTimeout); ; time.Sleep(handOverPollInterval) {
+		if err := h.refresh(ctx, responsive, pausedReplicaTimeout); err != nil {
+			return err
+		}
+		if h.isUnderWay() { // another run has started it, and needs the pause too
+			return nil
+		}
+		written := h.primary.offset("master_repl_offset")
+		err := h.checkCaughtUp(written)
+		if err == nil {
+			h.pausedAt = written
+			break
+		}
+		if time.Now().After(deadline) {
+			return errors.New(err.Error()) // not a waitError, because another attempt would pause the writes again
+		}
+	}
+	err := send(ctx, h.leader, command{"SENTINEL", "FAILOVER", h.want.name})
+	if isReply(err) && !redis.HasErrorPrefix(err, "INPROG") {
+		return fmt.Errorf("%s has refused the failover (%w); `peer doctor` checks the replicas", h.sentinel.label, err)
+	}
+	return nil
+}
+
+func (h *handover) abort(ctx context.Context, reason error) error {
+	return errors.Join(fmt.Errorf("the primary has not moved: %w", reason), send(ctx, h.server, resumeWrites))
+}
+
+// awaitSuccessor returns the address of the replica that the Sentinel has promoted. The old primary must not
+// be demoted before then: if that replica died unseen, the Sentinels would be left without a primary.
+func (h *handover) awaitSuccessor(ctx context.Context, deadline time.Time) (addr string, err error) {
 	for ; time.Now().Before(deadline); time.Sleep(handOverPollInterval) {
-		view, err := redisconn.AskSentinel(ctx, leader, a.want.name)
+		view, err := redisconn.AskSentinel(ctx, h.leader, h.want.name)
 		switch {
 		case err != nil || view.Master == nil: // it may still switch, so the pause must run out
 			return "", exit.WithCode(exit.Unavailable, fmt.Errorf(
-				"%s has stopped responding, so writes stay paused for up to %v: run this command again", sentinel.label, maxPause))
-		case view.Primary != sentinel.view.Primary:
-			return a.demoteAt(ctx, primary, view.Primary)
+				"%s has stopped responding, so writes stay paused for up to %v: run this command again", h.sentinel.label, maxPause))
+		case view.Primary != h.from:
+			return view.Primary, nil
 		case !view.Master.HasAnyFlag("failover_in_progress"):
-			return abort(fmt.Errorf("%s has aborted the failover; check its log", sentinel.label))
+			return "", h.abort(ctx, fmt.Errorf("%s has aborted the failover; check its log", h.sentinel.label))
 		}
 	}
 	return "", exit.WithCode(exit.Timeout, fmt.Errorf(
-		"%s has promoted no replica in %v, but may still do so, which can lose locks: check its log, and run this command again", sentinel.label, maxPause))
-}
-
-// respondingReplicas returns the replicas of n that Sentinel still counts as alive.
-func (n node) respondingReplicas() []sentinelview.Instance {
-	return slices.DeleteFunc(n.replicas(), func(r sentinelview.Instance) bool { return r["state"] != "online" || r.Number("lag") > 5 })
-}
-
-// awaitReplicas waits until each replica that Sentinel might promote has all writes of a paused server.
-func awaitReplicas(ctx context.Context, server *redis.Client) error {
-	for deadline := time.Now().Add(catchUpTimeout); ; time.Sleep(handOverPollInterval) {
-		info, err := readInfo(ctx, server)
-		if err != nil {
-			return err
-		}
-		written := sentinelview.Instance(info).Number("master_repl_offset")
-		replicas := node{info: info}.respondingReplicas()
-		// A replica that has never reported an offset is still loading, and is no candidate.
-		i := slices.IndexFunc(replicas, func(r sentinelview.Instance) bool { return r["offset"] != "0" && r.Number("offset") < written })
-		if i < 0 {
-			return nil
-		}
-		if time.Now().After(deadline) {
-			return fmt.Errorf("the replica at %s has not caught up in %v: check its load and its network, and run this command again", replicas[i].Addr(), catchUpTimeout)
-		}
-	}
-}
-
-// demoteAt is demote on a new connection. It tries twice, because another run that demotes n at the same
-// time drops all clients once.
-func (a *Admin) demoteAt(ctx context.Context, n node, primary string) (warning string, err error) {
-	ctx = context.WithoutCancel(ctx)
-	try := func() (string, error) {
-		server, err := a.connect(ctx, n.endpoint)
-		if err != nil {
-			return "", exit.WithCode(exit.Unavailable, fmt.Errorf("connect to %s: %w", n.label, err))
-		}
-		defer server.Close()
-		return demote(ctx, server, n.label, primary)
-	}
-	if warning, err := try(); err == nil {
-		return warning, nil
-	}
-	return try()
-}
-
-// demote makes server a replica of primary. Only then does it drop the clients, and end the pause.
-func demote(ctx context.Context, server *redis.Client, label, primary string) (warning string, err error) {
-	if err := send(ctx, server, command{"REPLICAOF", hostOf(primary), portOf(primary)}); err != nil {
-		return "", fmt.Errorf("%s has been replaced, but does not follow %s (%w): run this command again", label, primary, err)
-	}
-	pipe := server.Pipeline()
-	pipe.Do(ctx, dropClients...)
-	resumed := pipe.Do(ctx, resumeWrites...)
-	saved := pipe.ConfigRewrite(ctx)
-	_, _ = pipe.Exec(ctx) // each command has its own result
-	if resumed.Err() == nil && saved.Err() != nil {
-		return fmt.Sprintf("%s has not saved its new role (%v), and would restart as a second primary: add `replicaof %s %s` to its configuration",
-			label, saved.Err(), hostOf(primary), portOf(primary)), nil
-	}
-	return "", resumed.Err()
+		"%s has promoted no replica in %v, but may still do so, which can lose locks: check its log, and run this command again", h.sentinel.label, maxPause))
 }

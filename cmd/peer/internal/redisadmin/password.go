@@ -75,6 +75,7 @@ func planPassword(r report, want goal) plan {
 	if err != nil {
 		return p.stop(err)
 	}
+	p.mustSave = r.monitoring()
 	if want.newPassword == "" {
 		return p.stop(p.finishPassword(nodes, want))
 	}

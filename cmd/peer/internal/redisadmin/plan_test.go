@@ -55,7 +55,7 @@ func (s *site) reinstall(h string) {
 	s.server[h] = &node{
 		users: openUsers, config: map[string]string{"maxmemory-policy": "noeviction", "appendonly": "no", "appendfsync": "everysec"},
 		info: map[string]string{
-			"redis_version": "7.0.15", "config_file": "redis.conf", "run_id": "new-" + h, "role": "master",
+			"redis_version": "7.0.15", "config_file": "redis.conf", "run_id": "new-" + h, "role": "master", "master_replid": "new-" + h,
 			"aof_rewrite_in_progress": "0", "aof_rewrite_scheduled": "0", "aof_last_bgrewrite_status": "ok",
 		},
 	}
@@ -69,7 +69,7 @@ func (s *site) reinstall(h string) {
 }
 
 func instanceOf(h, port string) sentinelview.Instance {
-	return sentinelview.Instance{"name": exampleName, "ip": ipOf(h), "port": port, "runid": h, "master-link-status": "ok"}
+	return sentinelview.Instance{"name": exampleName, "ip": ipOf(h), "port": port, "runid": h, "master-link-status": "ok", "down-after-milliseconds": "5000"}
 }
 
 // runningSite has the primary on a, and data.
@@ -81,6 +81,7 @@ func runningSite(here string) *site {
 		server.listens = true
 		server.config = map[string]string{"maxmemory-policy": "noeviction", "appendonly": "yes", "appendfsync": "always", "masterauth": "old"}
 		server.info["run_id"] = h
+		server.info["master_replid"] = "first"
 		server.info["db0"] = "keys=1"
 		s.server[h] = server
 		sentinel := s.sentinel[h]

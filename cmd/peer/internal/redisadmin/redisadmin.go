@@ -4,7 +4,7 @@
 // Each command repeats three steps until nothing is left to do. It surveys the servers (survey.go,
 // report.go), makes a plan, and carries out the plan's first change. A plan is a pure function of the
 // report (setup.go, switch.go, password.go), and every change shows in the next report. So a command can
-// be interrupted and run again, or run twice at once.
+// be interrupted and run again, or run twice at once. reconcile.go has that loop.
 package redisadmin
 
 import (
@@ -14,20 +14,19 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/redisconn"
-	"github.com/peerhq/peer/internal/retry"
 )
 
 // Config configures an Admin.
 type Config struct {
 	redisconn.Settings
-	MajorityOf int
+	MajorityOf   int
+	WaitReplicas int
 
 	DryRun bool
 	Wait   time.Duration // how long to wait for other hosts
@@ -53,10 +52,12 @@ type Admin struct {
 type goal struct {
 	name                       string // under which the Sentinels monitor the primary
 	servers                    int    // redis.majority_of
+	waitReplicas               int    // redis.wait_replicas
 	password, sentinelPassword string
 	usesTLS, usesUsers         bool
 
 	adopt       bool
+	untilSafe   bool
 	newPassword string // from --add; empty with --finish
 }
 
@@ -75,7 +76,7 @@ func New(cfg Config) (*Admin, error) {
 		files.AddTo(opt.TLSConfig)
 	}
 	return &Admin{cfg: cfg, opt: opt, want: goal{
-		name: opt.MasterName, servers: cfg.MajorityOf,
+		name: opt.MasterName, servers: cfg.MajorityOf, waitReplicas: cfg.WaitReplicas,
 		password: *cmp.Or(files.Password, &opt.Password), sentinelPassword: *cmp.Or(files.SentinelPassword, &opt.SentinelPassword),
 		usesTLS:   opt.TLSConfig != nil,
 		usesUsers: redisconn.HasACLUsers(opt),
@@ -98,8 +99,8 @@ type Change struct {
 
 	target   endpoint
 	commands []command // sent in one write, so that no interruption comes between them
-	// apply, if it is set, replaces commands. Its warning may be empty.
-	apply func(context.Context, *Admin) (warning string, err error)
+	// apply, if it is set, replaces commands. A waitError means that it has changed nothing yet.
+	apply func(context.Context, *Admin) (warnings []string, err error)
 }
 
 type command = []any
@@ -111,15 +112,28 @@ type plan struct {
 	err      error  // a refusal; there are no changes then
 	primary  string
 	warnings []string
+	// mustSave has the Sentinels that must save their settings before the command succeeds. A report shows
+	// only the settings in force, which an earlier run may have failed to save.
+	mustSave []node
 }
 
 // change adds a change of n that also saves it.
 func (p *plan) change(n node, summary string, commands ...command) {
-	save := command{"CONFIG", "REWRITE"}
-	if n.isSentinel {
-		save = command{"SENTINEL", "FLUSHCONFIG"}
+	p.changes = append(p.changes, Change{Server: n.label, Summary: summary, target: n.endpoint, commands: append(commands, n.saveCommand())})
+}
+
+func (e endpoint) saveCommand() command {
+	if e.isSentinel {
+		return command{"SENTINEL", "FLUSHCONFIG"}
 	}
-	p.changes = append(p.changes, Change{Server: n.label, Summary: summary, target: n.endpoint, commands: append(commands, save)})
+	return command{"CONFIG", "REWRITE"}
+}
+
+// warn adds a warning, unless text is empty.
+func (p *plan) warn(text string) {
+	if text != "" {
+		p.warnings = append(p.warnings, text)
+	}
 }
 
 // stop ends p with err, which is nil, a waitError or a refusal.
@@ -145,124 +159,3 @@ func refusef(format string, args ...any) error {
 }
 
 func unsupported(text string) error { return exit.WithCode(exit.Config, errors.New(text)) }
-
-const (
-	pollInterval = 500 * time.Millisecond
-	// repeatInterval gives a change time to show in the reports. A Sentinel pings once a second.
-	repeatInterval = 5 * time.Second
-	// maxFailures is how many failures in a row end a command. A change of Redis's addresses resets the new
-	// connections of other runs, and can itself fail at the moment when Redis forks.
-	maxFailures = 3
-)
-
-// reconcile carries out plans until one has nothing left to do.
-func (a *Admin) reconcile(ctx context.Context, nextPlan func(done []Change) plan) (Result, error) {
-	result := Result{Changes: []Change{}}
-	deadline := time.Now().Add(a.cfg.Wait)
-	lastMade := map[string]time.Time{}
-	var lastWait string
-	var changeWarnings []string
-	failures := 0
-	pauseToRetry := func() bool {
-		failures++
-		if failures >= maxFailures {
-			return false
-		}
-		retry.Sleep(ctx, pollInterval)
-		return true
-	}
-	for {
-		p := nextPlan(result.Changes)
-		if ctx.Err() != nil {
-			return result, context.Cause(ctx)
-		}
-		result.Primary = p.primary
-		result.Warnings = slices.Concat(changeWarnings, p.warnings)
-		if a.cfg.DryRun {
-			for _, c := range p.changes {
-				a.record(&result, c)
-			}
-			result.Waiting = p.wait
-			return result, p.err
-		}
-		if code, _ := exit.CodeOf(p.err); code == exit.Unavailable && pauseToRetry() {
-			continue
-		}
-		if len(p.changes) > 0 {
-			c := p.changes[0]
-			id := c.Server + ": " + c.Summary
-			previous, isRepeat := lastMade[id]
-			mayRepeat := time.Since(previous) >= repeatInterval && time.Now().Before(deadline)
-			if !isRepeat || mayRepeat {
-				warning, err := a.apply(ctx, c)
-				if err != nil && c.apply == nil && pauseToRetry() { // a handover would pause the writes again
-					continue
-				}
-				if err != nil {
-					return result, err
-				}
-				failures = 0
-				if warning != "" {
-					changeWarnings = append(changeWarnings, warning)
-				}
-				lastMade[id] = time.Now()
-				a.record(&result, c)
-				continue
-			}
-			p.wait = fmt.Sprintf("the change %q has not taken effect in %s; if this lasts, check its log", c.Summary, c.Server)
-		}
-		switch {
-		case p.wait == "":
-			return result, p.err
-		case !time.Now().Before(deadline):
-			return result, exit.WithCode(exit.Timeout, fmt.Errorf("gave up after %v (--wait): %s", a.cfg.Wait, p.wait))
-		case p.wait != lastWait:
-			lastWait = p.wait
-			a.cfg.OnWait(p.wait)
-		}
-		failures = 0
-		retry.Sleep(ctx, pollInterval)
-	}
-}
-
-func (a *Admin) record(result *Result, c Change) {
-	result.Changed = true
-	result.Changes = append(result.Changes, c)
-	a.cfg.OnChange(c)
-}
-
-// apply makes the change c.
-func (a *Admin) apply(ctx context.Context, c Change) (warning string, err error) {
-	if c.apply != nil {
-		return c.apply(ctx, a)
-	}
-	rdb, err := a.connect(ctx, c.target)
-	if err != nil {
-		return "", exit.WithCode(exit.Unavailable, fmt.Errorf("connect to %s: %w", c.Server, err))
-	}
-	defer rdb.Close()
-	if !c.target.isSentinel {
-		if err := rdb.ConfigRewrite(ctx).Err(); err != nil {
-			return "", refusef("%s cannot save its settings (%w): start it with a configuration file, in a directory that it may write to", c.Server, err)
-		}
-	}
-	err = send(ctx, rdb, c.commands...)
-	doneByAnotherRun := redis.HasErrorPrefix(err, "Duplicate") || redis.HasErrorPrefix(err, "No such master")
-	if err == nil || doneByAnotherRun {
-		return "", nil
-	}
-	if redis.HasErrorPrefix(err, "unknown command") { // this error quotes the arguments, which may include a password
-		return "", fmt.Errorf("%s: failed to %s: a command is disabled; remove rename-command from its configuration", c.Server, c.Summary)
-	}
-	return "", fmt.Errorf("%s: failed to %s: %w; check its log, and run this command again", c.Server, c.Summary, err)
-}
-
-// send sends commands in one write, and returns the first error.
-func send(ctx context.Context, rdb *redis.Client, commands ...command) error {
-	pipe := rdb.Pipeline()
-	for _, c := range commands {
-		pipe.Do(ctx, c...)
-	}
-	_, err := pipe.Exec(ctx)
-	return err
-}

@@ -78,6 +78,14 @@ func (n node) defaultUser() []string {
 // isOpen reports whether n has no password. It then accepts any, so a login proves nothing.
 func (n node) isOpen() bool { return slices.Contains(n.defaultUser(), "nopass") }
 
+// offset returns a replication offset from n's INFO, or 0.
+func (n node) offset(field string) int64 { return parseOffset(n.info[field]) }
+
+func parseOffset(text string) int64 {
+	offset, _ := strconv.ParseInt(text, 10, 64)
+	return offset
+}
+
 func (n node) isPrimary() bool { return n.info["role"] == "master" }
 
 func (n node) hasData() bool {
@@ -92,6 +100,11 @@ func (n node) hasData() bool {
 // follows reports whether n is a replica of the server at addr, whether or not it is connected.
 func (n node) follows(addr string) bool {
 	return net.JoinHostPort(n.info["master_host"], n.info["master_port"]) == addr
+}
+
+// isCopyOf reports whether n is a replica whose data has come from primary, by whatever address.
+func (n node) isCopyOf(primary node) bool {
+	return n.info["role"] == "slave" && n.info["master_replid"] == primary.info["master_replid"]
 }
 
 func (n node) isConnected() bool { return n.info["master_link_status"] == "up" }
@@ -111,17 +124,6 @@ func (n node) replicas() (replicas []sentinelview.Instance) {
 	return replicas
 }
 
-// checkVersion refuses a server that lacks the commands of Redis 6.2.
-func (n node) checkVersion() error {
-	version := n.info["redis_version"]
-	major, _, _ := strings.Cut(version, ".")
-	number, _ := strconv.Atoi(major)
-	if number < 6 || strings.HasPrefix(version, "6.0.") {
-		return refusef("%s has version %s: upgrade it to 6.2 or later", n.label, version)
-	}
-	return nil
-}
-
 // monitoring returns the Sentinels that monitor the primary.
 func (r report) monitoring() (sentinels []node) {
 	for _, h := range r.hosts {
@@ -139,6 +141,8 @@ func (r report) knownReplicas() (replicas []sentinelview.Instance) {
 	}
 	return replicas
 }
+
+const seeChangedAddress = `follow "Change a host's address" in ` + "`peer help redis`"
 
 var errNoPrimary = errors.New("no Sentinel knows a primary")
 
@@ -185,8 +189,11 @@ func (r report) findPrimary(name string, sentinels []node) (node, error) {
 func checkNamedPrimary(sentinel, server node) error {
 	master := sentinel.view.Master
 	switch {
-	case master["runid"] == "" || master.HasAnyFlag("s_down", "o_down"):
-		return waitf("%s cannot reach the primary at %s; if Sentinel does not replace it, start that server", sentinel.label, server.addr)
+	case master.HasAnyFlag("s_down", "o_down"):
+		return waitf("%s cannot reach the primary at %s; if Sentinel does not replace it, start that server, or if its address has changed, %s",
+			sentinel.label, server.addr, seeChangedAddress)
+	case master["runid"] == "": // as after every failover
+		return waitf("%s is connecting to the primary at %s", sentinel.label, server.addr)
 	case server.denied: // the Sentinel's word must do
 		return nil
 	case server.err != nil:
@@ -213,6 +220,9 @@ func hostOf(addr string) string {
 	host, _, _ := net.SplitHostPort(addr)
 	return host
 }
+
+// loopbackOf returns the port of addr on this host's loopback interface.
+func loopbackOf(addr string) string { return net.JoinHostPort("127.0.0.1", portOf(addr)) }
 
 func portOf(addr string) string {
 	_, port, _ := net.SplitHostPort(addr)

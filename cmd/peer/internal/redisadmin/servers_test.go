@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -219,4 +220,70 @@ func TestSwitchChecksTheUsersRightsBeforeThePause(t *testing.T) {
 	if _, err := c.a.Do(redishosts.Redis, "SET", "written", "yes"); err != nil {
 		t.Errorf("a write after the refusal = %v, want nil", err)
 	}
+}
+
+// move turns h off, and gives it a new address, also in every host's URL.
+func (c *cluster) move(h *host) {
+	oldURL := c.URL()
+	h.Crash()
+	h.Machine = c.AddMachine()
+	for _, other := range c.Hosts {
+		settings, err := os.ReadFile(other.Path("peer.yaml"))
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		other.Write("peer.yaml", strings.Replace(string(settings), oldURL, c.URL(), 1))
+	}
+}
+
+// These are the steps of "Change a host's address" in the manual.
+func TestSetupAfterAChangeOfAddresses(t *testing.T) {
+	slow.Full(t)
+	repair := func(c *cluster, primary *host, statusBefore int) {
+		if out := c.peer(c.a, statusBefore, "redis", "setup", "--wait", "20s"); !strings.Contains(out, "Change a host's address") {
+			c.t.Errorf("before the repair, setup printed %q, want it to name the steps", out)
+		}
+		for _, h := range c.Hosts {
+			c.do(h, redishosts.Sentinel, "SENTINEL", "REMOVE", redishosts.Name)
+		}
+		for _, h := range c.Hosts {
+			if h != primary {
+				c.do(h, redishosts.Redis, "REPLICAOF", primary.IP, redishosts.Redis)
+				c.do(h, redishosts.Redis, "CONFIG", "REWRITE")
+			}
+		}
+		c.await("the replicas have synced", func() bool { return strings.Count(primary.Info(redishosts.Redis), "state=online") == 2 })
+		c.SetUp()
+		if got := c.wantHealthy(); got != primary {
+			c.t.Errorf("the primary is on %s, want it on %s", got.Name, primary.Name)
+		}
+	}
+	t.Run("a replaced primary", func(t *testing.T) {
+		c := startCluster(t)
+		c.wantHealthy()
+		c.move(c.a)
+		var primary *host
+		c.await("both Sentinels name a successor", func() bool {
+			for _, primary = range c.Hosts[1:] {
+				view := "status=ok,address=" + primary.IP + ":"
+				if strings.Contains(c.b.Info(redishosts.Sentinel), view) && strings.Contains(c.c.Info(redishosts.Sentinel), view) {
+					return true
+				}
+			}
+			return false
+		})
+		c.a.Boot()
+		repair(c, primary, exit.Refused)
+	})
+	t.Run("all hosts", func(t *testing.T) {
+		c := startCluster(t)
+		c.wantHealthy()
+		for _, h := range c.Hosts {
+			c.move(h)
+		}
+		for _, h := range c.Hosts {
+			h.Boot()
+		}
+		repair(c, c.a, exit.Timeout)
+	})
 }

@@ -3,13 +3,12 @@ package redisadmin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"slices"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/internal/sentinelview"
 )
 
 // Setup makes this host's Redis and Sentinel match the settings. adopt lets it take over a Redis in use.
@@ -41,12 +40,14 @@ func planSetup(r report, want goal) plan {
 	s.self = local[0]
 	s.server = r.servers[s.self.serverAddr()]
 	s.sentinel = s.self.sentinel
-	if err := cmp.Or(s.checkSettings(), s.checkThisHost(), s.checkOtherPasswords()); err != nil {
+	if err := cmp.Or(s.checkSettings(), s.checkThisHost(), s.checkSentinelIDs(), s.checkOtherPasswords()); err != nil {
 		if s.sentinel.isOpen() {
 			s.warnings = append(s.warnings, s.sentinel.label+" has no password yet, so stop it if you do not continue")
 		}
 		return s.stop(err)
 	}
+	s.mustSave = []node{s.sentinel}
+	s.warn(s.describeMixedVersions())
 	s.secureSentinel()
 	primary, err := s.choosePrimary()
 	if err != nil {
@@ -100,6 +101,8 @@ func (s *setup) checkThisHost() error {
 		case n.denied:
 			return refusef("%s has refused the password (%v): correct the password files; if that server's own password is wrong, "+
 				"stop it, correct `requirepass` in its configuration, and delete the line `user default`", n.label, n.err)
+		case redis.HasErrorPrefix(n.err, "unknown command"):
+			return refusef("%s has disabled a command (%v): remove rename-command from its configuration", n.label, n.err)
 		case n.err != nil:
 			return exit.WithCode(exit.Unavailable, fmt.Errorf("%s does not respond (%w): install and start redis-server and redis-sentinel", n.label, n.err))
 		case n.checkVersion() != nil:
@@ -127,8 +130,31 @@ func (s *setup) checkThisHost() error {
 	case server.config["maxmemory-policy"] != "noeviction":
 		return refusef("%s evicts keys, so it would lose locks: use another host, or set `maxmemory-policy noeviction` if it is not a cache", server.label)
 	case inUse && !s.isMember() && !s.want.adopt:
-		return refusef("%s has data or clients: to make it the primary, list this host first in redis.url, and pass --adopt; "+
-			"its clients will then need the password, and must find it through Sentinel", server.label)
+		return refusef("%s has data or clients: %s; its clients will then need the password, and must find the primary through Sentinel",
+			server.label, s.howToAdopt())
+	}
+	return nil
+}
+
+func (s *setup) howToAdopt() string {
+	switch {
+	case !s.server.isPrimary():
+		return "to keep it as a replica, pass --adopt"
+	case s.hosts[0].isLocal:
+		return "to make it the primary, pass --adopt"
+	}
+	return "to make it the primary, list this host first in redis.url, and pass --adopt"
+}
+
+// checkSentinelIDs refuses Sentinels that share an ID, because each takes the other's messages for its own.
+func (s *setup) checkSentinelIDs() error {
+	owners := map[string]host{}
+	for _, h := range s.hosts {
+		if other, isTaken := owners[h.sentinel.id]; isTaken && h.sentinel.id != "" {
+			return refusef("the Sentinels on %s and %s have the same ID, as after cloning a disk: on %[2]s, stop Sentinel, "+
+				"delete the line `sentinel myid` from its configuration, and start it", other.name, h.name)
+		}
+		owners[h.sentinel.id] = h
 	}
 	return nil
 }
@@ -151,7 +177,8 @@ func (s *setup) checkOtherPasswords() error {
 		server := s.servers[h.serverAddr()]
 		usesAnother := !slices.Contains([]string{"", s.want.password}, server.config["masterauth"])
 		if h.sentinel.denied || server.denied || usesAnother {
-			return refusef("%s uses another password: copy its password files here, or give all hosts the same one with `peer redis password`", h.name)
+			return refusef("%s uses another password than this host's files: if you are changing it, finish that first; "+
+				"otherwise copy that host's password files here, or give all hosts the same one with `peer redis password`", h.name)
 		}
 	}
 	return nil
@@ -166,92 +193,6 @@ func (s *setup) secureSentinel() {
 	if s.sentinel.hasExample {
 		s.change(s.sentinel, "stop monitoring the package's example", command{"SENTINEL", "REMOVE", exampleName})
 	}
-}
-
-// choosePrimary returns the primary of the existing cluster, or this host's Redis if there is none.
-func (s *setup) choosePrimary() (node, error) {
-	primary, err := s.findPrimary(s.want.name, s.monitoring())
-	switch {
-	case errors.Is(err, errNoPrimary):
-		primary = s.server
-		primary.addr = net.JoinHostPort(s.ownIP, redisPort)
-		return primary, s.checkFirst()
-	case err != nil:
-		return primary, err
-	case primary.err != nil:
-		return primary, explainSilence(primary)
-	case primary.isOpen(): // with the password, it would hand its empty database to the replicas
-		return primary, refusef("%s is at the primary's address, but has no password, so it seems to be a new server: "+
-			"stop it until Sentinel has replaced the primary", primary.label)
-	case s.isSelf(primary) || s.isMember() && s.server.follows(primary.addr):
-		return primary, nil
-	}
-	return primary, s.checkJoining(primary)
-}
-
-func (s *setup) isSelf(server node) bool { return server.info["run_id"] == s.server.info["run_id"] }
-
-// checkFirst requires proof that no cluster exists. Silence is no proof.
-func (s *setup) checkFirst() error {
-	first := s.hosts[0]
-	if !first.isLocal && s.server.hasData() && !s.isMember() {
-		return refusef("%s has data, so it must become the primary: list this host first in redis.url on every host", s.server.label)
-	}
-	if !first.isLocal {
-		return waitf("there is no primary yet; run this command on %s too", first.name)
-	}
-	for _, h := range s.hosts {
-		server := s.servers[h.serverAddr()]
-		switch {
-		case h.sentinel.err != nil:
-			return waitf("%s does not respond (%v), and may know a primary; install and start it, and check the firewall and its name", h.sentinel.label, h.sentinel.err)
-		case server.info["role"] == "slave":
-			return refusef("%s is a replica of %s, which no Sentinel monitors: list that host first in redis.url and run this command there, "+
-				"or run `REPLICAOF NO ONE` if it is gone", server.label, server.info["master_host"])
-		case !h.isLocal && server.hasData():
-			return refusef("%s has data: list that host first in redis.url and run this command there, or run FLUSHALL there if the data is obsolete", server.label)
-		}
-	}
-	return nil
-}
-
-// checkJoining returns why this host's Redis must not become a replica of primary yet.
-func (s *setup) checkJoining(primary node) error {
-	isKnown := slices.ContainsFunc(s.knownReplicas(), func(r sentinelview.Instance) bool { return r["ip"] == s.ownIP })
-	switch {
-	case s.server.hasData() && s.isMember() && isKnown:
-		return waitf("Sentinel has not yet made %s a replica of %s", s.server.label, primary.addr)
-	case s.server.hasData():
-		return refusef("%s has data, which it would lose as a replica of %s: if that data is obsolete, run `REPLICAOF NO ONE` and FLUSHALL here",
-			s.server.label, primary.addr)
-	case !s.isListed(sentinelview.Instance{"ip": hostOf(primary.addr), "runid": primary.info["run_id"]}):
-		return refusef("redis.url does not list the primary %s, so this server would be one too many: run `peer redis switch` there, and turn it off", primary.addr)
-	}
-	if len(primary.users) > 1 {
-		s.warnings = append(s.warnings, "the primary has ACL users, which Redis does not replicate: create them on this host too")
-	}
-	return s.checkNoExtraReplica(primary)
-}
-
-func (s *setup) checkNoExtraReplica(primary node) error {
-	for _, replica := range primary.replicas() {
-		isListed := s.isListed(replica) || slices.ContainsFunc(s.knownReplicas(), func(known sentinelview.Instance) bool {
-			return known.Addr() == replica.Addr() && s.isListed(known)
-		})
-		if !isListed {
-			return waitf("the primary has a replica at %s, which redis.url does not list, so there would be one server too many; "+
-				"turn it off, after which the primary forgets it within a minute", replica["ip"])
-		}
-	}
-	return nil
-}
-
-// isListed reports whether a server is on a host in the URL.
-func (s *setup) isListed(server sentinelview.Instance) bool {
-	return server["ip"] == s.ownIP || slices.ContainsFunc(s.hosts, func(h host) bool {
-		sameProcess := server["runid"] != "" && server["runid"] == s.servers[h.serverAddr()].info["run_id"]
-		return sameProcess || server["ip"] == h.name || slices.Contains(h.ips, server["ip"])
-	})
 }
 
 // configureServer plans the changes of this host's Redis. The network comes last, so that nobody ever
@@ -297,12 +238,14 @@ func (s *setup) configureServer(primary node) error {
 	return nil
 }
 
+func (s *setup) quorum() int { return len(s.hosts)/2 + 1 }
+
 // monitor plans the changes of this host's Sentinel, other than its password.
 func (s *setup) monitor(primary node) {
 	name, view := s.want.name, s.sentinel.view
 	login := command{"SENTINEL", "SET", name, "auth-pass", s.want.password}
 	monitor := []command{
-		{"SENTINEL", "MONITOR", name, hostOf(primary.addr), portOf(primary.addr), len(s.hosts)/2 + 1},
+		{"SENTINEL", "MONITOR", name, hostOf(primary.addr), portOf(primary.addr), s.quorum()},
 		login,
 		{"SENTINEL", "SET", name, "down-after-milliseconds", 5000, "failover-timeout", 10000},
 	}

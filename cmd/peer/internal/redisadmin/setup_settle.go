@@ -1,13 +1,14 @@
 package redisadmin
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/peerhq/peer/internal/sentinelview"
 )
 
 // settle ends a setup once this host needs no more changes. It waits until the cluster could fail over,
-// and makes the Sentinels forget a host that has been replaced.
+// and makes the Sentinels forget a host that has been replaced or removed.
 func (s *setup) settle(primary node) error {
 	switch {
 	case !s.isSelf(primary) && !s.server.isConnected():
@@ -20,9 +21,16 @@ func (s *setup) settle(primary node) error {
 	}
 	isComplete := true
 	for _, h := range s.hosts {
-		if s.servers[h.serverAddr()].err != nil || h.sentinel.view.Master == nil {
-			s.warnings = append(s.warnings, h.name+" is down or not set up yet: run this command there too")
+		server := s.servers[h.serverAddr()]
+		switch {
+		case h.sentinel.view.Master == nil:
+			s.warn(h.name + " is down or not set up yet: run this command there too")
 			isComplete = false
+		case server.err != nil:
+			s.warn(explainSilence(server).Error())
+			isComplete = false
+		case h.sentinel.view.Master.Number("quorum") > s.quorum(): // the cluster has shrunk
+			s.change(h.sentinel, fmt.Sprint("lower the quorum to ", s.quorum()), command{"SENTINEL", "SET", s.want.name, "quorum", s.quorum()})
 		}
 	}
 	if !isComplete { // a Sentinel that is only down must not be forgotten

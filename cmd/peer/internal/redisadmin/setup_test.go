@@ -23,6 +23,23 @@ func TestSetupPlan(t *testing.T) {
 		s.reinstall(h)
 		return s
 	}
+	// unmonitored has the servers of a running cluster, but no Sentinel monitors them.
+	unmonitored := func(h string) *site {
+		s := runningSite(h)
+		s.eachSentinel(func(n *node) { n.view = sentinelview.View{} })
+		return s
+	}
+	byHand := func(s *site) {
+		for _, server := range s.server {
+			server.config["appendfsync"] = "everysec"
+			server.config["masterauth"] = ""
+		}
+	}
+	adoptByHand := func(s *site) { byHand(s); s.want.adopt = true }
+	misspellC := func(s *site) {
+		s.turnOff("c")
+		s.server["a"].info["slave1"] = "ip=10.0.0.9,port=6379,state=online,offset=1,lag=0"
+	}
 	addFourthReplica := func(s *site) { s.server["a"].info["slave2"] = "ip=10.0.0.4,port=6379,state=online,offset=1,lag=0" }
 	addSentinel := func(flags string) func(*site) {
 		return func(s *site) {
@@ -38,13 +55,41 @@ func TestSetupPlan(t *testing.T) {
 		"silence is no proof":                {freshSite("a"), func(s *site) { s.turnOff("c") }, secure("a", "wait: sentinel-c does not respond")},
 		"a refused connection is no proof":   {freshSite("a"), func(s *site) { s.sentinel["c"] = &node{err: errRefused} }, secure("a", "wait: sentinel-c")},
 		"another host has data": {
-			freshSite("a"), func(s *site) { s.server["b"] = &node{info: map[string]string{"db0": "keys=1"}} }, []string{"exit 77: redis-b has data"},
+			freshSite("a"), func(s *site) { s.server["b"] = &node{info: map[string]string{"role": "master", "db0": "keys=1"}} }, []string{"exit 77: redis-b has data, so it must"},
 		},
 		"data needs --adopt":  {freshSite("a"), addData("a"), refused("exit 77: redis-a has data or clients")},
 		"clients need it too": {freshSite("a"), func(s *site) { s.server["a"].clients = 1 }, refused("exit 77: redis-a has data or clients")},
 		"--adopt":             {freshSite("a"), func(s *site) { addData("a")(s); s.want.adopt = true }, first},
 		"--adopt on the second host": {
 			freshSite("b"), func(s *site) { addData("b")(s); s.want.adopt = true }, []string{"exit 77: redis-b has data, so it must become the primary"},
+		},
+		"two hosts have data": {freshSite("a"), func(s *site) {
+			addData("a")(s)
+			s.want.adopt = true
+			s.server["b"] = &node{info: map[string]string{"role": "master", "db0": "keys=1"}}
+		}, []string{"exit 77: redis-b has data, and so does this host"}},
+		"a primary with replicas is adopted": {
+			unmonitored("a"), adoptByHand, []string{"redis-a: save every write", "redis-a: require and use", "sentinel-a: monitor the primary at 10.0.0.1:6379"},
+		},
+		"its replica waits for that": {unmonitored("b"), adoptByHand, []string{"wait: there is no primary yet; run this command on 10.0.0.1"}},
+		"and needs --adopt too":      {unmonitored("b"), byHand, []string{"exit 77: redis-b has data or clients: to keep it as a replica, pass --adopt"}},
+		"and then joins with its copy": {runningSite("b"), func(s *site) {
+			adoptByHand(s)
+			s.server["b"].info["master_host"] = "host-a"
+		}, []string{"redis-b: save every write", "redis-b: require and use", "redis-b: follow the primary at 10.0.0.1:6379"}},
+		"a primary that is not listed first stays": {unmonitored("b"), func(s *site) {
+			s.server["a"].info["role"] = "slave"
+			s.server["b"].info["role"] = "master"
+		}, []string{"sentinel-b: monitor the primary at 10.0.0.2:6379"}},
+		"an empty server does not get the replicas of its predecessor": {
+			unmonitored("a"), func(s *site) { s.reinstall("a") }, []string{"exit 77: redis-b has data from a primary at 10.0.0.1, and has not synced"},
+		},
+		"a replica of a lost primary": {unmonitored("a"), func(s *site) {
+			s.server["a"].info["role"] = "slave"
+			s.server["a"].info["master_host"] = "10.0.0.9"
+		}, []string{"exit 77: redis-a is a replica of 10.0.0.9"}},
+		"cloned Sentinels": {
+			freshSite("a"), func(s *site) { s.sentinel["c"].id = "new-b" }, refused("exit 77: the Sentinels on 10.0.0.2 and 10.0.0.3 have the same ID"),
 		},
 		"nothing is saved before the append-only file is complete": {freshSite("a"), func(s *site) {
 			s.server["a"].config["appendonly"] = "yes"
@@ -90,8 +135,25 @@ func TestSetupPlan(t *testing.T) {
 		}, []string{"wait: the Sentinels name two primaries"}},
 		"a former primary that has just booted": {runningSite("b"), func(s *site) {
 			s.server["b"].info["role"] = "master"
+			s.server["b"].info["master_replid"] = "restarted"
 			delete(s.server["b"].info, "master_host")
 		}, []string{"wait: Sentinel has not yet made redis-b a replica"}},
+
+		"the same at a new address": {runningSite("b"), func(s *site) {
+			s.server["b"].info["role"] = "master"
+			delete(s.server["b"].info, "master_host")
+			s.eachSentinel(func(n *node) { n.view.Replicas[0]["ip"] = "10.0.0.12" })
+		}, []string{"exit 77: redis-b has been set up before, but the Sentinels know no server at 10.0.0.2: if this host's address has changed"}},
+		"a cluster has shrunk": {
+			runningSite("b"), func(s *site) { s.sentinel["c"].view.Master["quorum"] = "3" }, []string{"sentinel-c: lower the quorum to 2"},
+		},
+		"a server is firewalled": {
+			runningSite("b"), func(s *site) { s.server["c"] = &node{err: errSilent} }, slices.Concat([]string{"warning: redis-c does not respond (i/o timeout)"}, done),
+		},
+		"a misspelt name": {runningSite("b"), misspellC, []string{"wait: redis.url lists 10.0.0.3, which does not respond"}},
+		"Valkey beside Redis": {
+			runningSite("b"), func(s *site) { s.server["c"].info["valkey_version"] = "9.1.0" }, slices.Concat([]string{"warning: the servers' versions differ"}, done),
+		},
 
 		"a replacement joins":        {replacement("c"), nil, join},
 		"but not as a fourth server": {replacement("c"), addFourthReplica, secure("c", "wait: the primary has a replica at 10.0.0.4")},

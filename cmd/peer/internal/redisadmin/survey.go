@@ -34,7 +34,7 @@ type scope struct {
 
 // survey asks the Sentinels in the URL, and then the servers.
 func (a *Admin) survey(ctx context.Context, sc scope) report {
-	r := report{hosts: make([]host, len(a.opt.Addrs)), servers: map[string]node{}}
+	r := report{hosts: make([]host, len(a.opt.Addrs))}
 	var wg sync.WaitGroup
 	for i, addr := range a.opt.Addrs {
 		wg.Go(func() {
@@ -50,17 +50,24 @@ func (a *Admin) survey(ctx context.Context, sc scope) report {
 	for _, s := range r.monitoring() {
 		addrs = append(addrs, s.view.Primary)
 	}
-	slices.Sort(addrs)
-	addrs = slices.Compact(addrs)
-	servers := make([]node, len(addrs))
+	r.servers = a.askServers(ctx, sc, addrs)
+	return r
+}
+
+// askServers asks the servers at addrs at the same time.
+func (a *Admin) askServers(ctx context.Context, sc scope, addrs []string) map[string]node {
+	addrs = slices.Compact(slices.Sorted(slices.Values(addrs)))
+	answers := make([]node, len(addrs))
+	var wg sync.WaitGroup
 	for i, addr := range addrs {
-		wg.Go(func() { servers[i] = a.ask(ctx, sc, endpoint{addr: addr, password: a.want.password}) })
+		wg.Go(func() { answers[i] = a.ask(ctx, sc, endpoint{addr: addr, password: a.want.password}) })
 	}
 	wg.Wait()
-	for _, n := range servers {
-		r.servers[n.addr] = n
+	servers := map[string]node{}
+	for _, n := range answers {
+		servers[n.addr] = n
 	}
-	return r
+	return servers
 }
 
 // locate returns the addresses of a host, and whether it is this one. Debian gives a host's own name a
@@ -105,7 +112,7 @@ func (a *Admin) read(ctx context.Context, sc scope, n *node) error {
 	} else {
 		n.info, err = readInfo(ctx, rdb)
 	}
-	if err != nil {
+	if err != nil || sc.inspect == nil {
 		return err
 	}
 	return sc.inspect(ctx, rdb, n)
@@ -113,12 +120,16 @@ func (a *Admin) read(ctx context.Context, sc scope, n *node) error {
 
 func readInfo(ctx context.Context, rdb *redis.Client) (map[string]string, error) {
 	text, err := rdb.Info(ctx).Result()
+	return parseInfo(text), err
+}
+
+func parseInfo(text string) map[string]string {
 	info := map[string]string{}
 	for line := range strings.Lines(text) {
 		field, value, _ := strings.Cut(strings.TrimSpace(line), ":")
 		info[field] = value
 	}
-	return info, err
+	return info
 }
 
 // readSettings adds to n what only an administrator may read.
@@ -165,7 +176,7 @@ func (a *Admin) dial(ctx context.Context, addr string) (net.Conn, error) {
 // connect returns a client with a single connection to e. It never reconnects, and never repeats a command.
 func (a *Admin) connect(ctx context.Context, e endpoint) (*redis.Client, error) {
 	addr := e.addr
-	if loopback := net.JoinHostPort("127.0.0.1", portOf(addr)); e.viaLoopback && a.listens(ctx, loopback) {
+	if loopback := loopbackOf(addr); e.viaLoopback && a.listens(ctx, loopback) {
 		addr = loopback
 	}
 	conn, err := a.dial(ctx, addr)
@@ -187,7 +198,7 @@ func (a *Admin) connect(ctx context.Context, e endpoint) (*redis.Client, error) 
 	return redis.NewClient(&redis.Options{
 		Addr: addr, Username: user, Password: e.password, ClientName: a.clientName,
 		Dialer:   func(context.Context, string, string) (net.Conn, error) { return conn, nil },
-		Protocol: 2, MaxRetries: -1, PoolSize: 1, PipelinePoolSize: -1, ReadTimeout: replyTimeout,
+		Protocol: 2, MaxRetries: -1, PoolSize: 1, PipelinePoolSize: -1, ReadTimeout: replyTimeout, ContextTimeoutEnabled: true,
 		DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	}), nil
 }

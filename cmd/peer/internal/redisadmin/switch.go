@@ -1,34 +1,39 @@
 package redisadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/internal/sentinelview"
 )
 
-// Switch makes sure that this host does not run the primary.
-func (a *Admin) Switch(ctx context.Context) (Result, error) {
-	sc := scope{servers: a.localServerAddrs(ctx), inspect: inspectForSwitch}
+// Switch makes sure that this host does not run the primary. With untilSafe, it first waits until locks would
+// keep working without this host.
+func (a *Admin) Switch(ctx context.Context, untilSafe bool) (Result, error) {
+	a.want.untilSafe = untilSafe
+	sc := scope{servers: a.serversForSwitch(ctx), inspect: inspectForSwitch}
 	return a.reconcile(ctx, func(done []Change) plan { return planSwitch(a.survey(ctx, sc), a.want, len(done) > 0) })
 }
 
-// localServerAddrs returns a function that lists where this host may run a replica. The primary's port on
-// loopback is among them, because behind NAT the Sentinels know this host by an address that it lacks.
-func (a *Admin) localServerAddrs(ctx context.Context) func(report) []string {
-	return func(r report) []string {
-		addrs := slices.DeleteFunc(knownReplicaAddrs(r), func(addr string) bool {
-			_, isLocal := a.locate(ctx, hostOf(addr))
-			return !isLocal
-		})
+// serversForSwitch returns a function that lists the replicas that are up, and where this host may run one.
+// The primary's port on loopback is among them, because behind NAT the Sentinels know this host by an address
+// that it lacks.
+func (a *Admin) serversForSwitch(ctx context.Context) func(report) []string {
+	return func(r report) (addrs []string) {
+		for _, replica := range r.knownReplicas() {
+			if _, isLocal := a.locate(ctx, replica["ip"]); isLocal || replica.IsUp() {
+				addrs = append(addrs, replica.Addr())
+			}
+		}
 		for _, s := range r.monitoring() {
-			addrs = append(addrs, net.JoinHostPort("127.0.0.1", portOf(s.view.Primary)))
+			addrs = append(addrs, loopbackOf(s.view.Primary))
 		}
 		return addrs
 	}
@@ -45,6 +50,7 @@ func inspectForSwitch(ctx context.Context, rdb *redis.Client, n *node) error {
 	}
 	if n.isSentinel {
 		_ = check("SENTINEL FAILOVER", command{"SENTINEL", "FAILOVER", "no such primary"}) // names have no spaces
+		n.info, _ = readInfo(ctx, rdb)                                                     // it only shows TILT, so a user without that right can still switch
 		return nil
 	}
 	if !n.isLocal || !n.isPrimary() {
@@ -81,17 +87,28 @@ func planSwitch(r report, want goal, hasSwitched bool) plan {
 		return p.stop(err)
 	}
 	p.primary = primary.addr
+	p.warn(r.describeMixedVersions())
 	here, isHere := r.localCopyOf(primary)
+	if primary.denied && want.untilSafe {
+		return p.stop(explainMissingRights(primary, primary.err.Error()))
+	}
+	shortage := r.describeShortage(primary, want)
+	if shortage != "" && want.untilSafe {
+		return p.stop(waitf("%s; `peer doctor` names what is missing", shortage))
+	}
+	if shortage != "" {
+		p.warn(shortage + ": do not stop this host yet; with --until-safe, this command waits until you can")
+	}
 	switch {
 	case !isHere:
 		return p.stop(p.finishSwitch(r, primary, hasSwitched))
 	case hasSwitched && r.isAllLocal():
-		p.warnings = append(p.warnings, "all servers run on this host, so the new primary does too")
+		p.warn("all servers run on this host, so the new primary does too")
 		return p
 	case hasSwitched:
 		return p.stop(fmt.Errorf("the primary is on this host again, at %s: check the Sentinels' logs, and run this command again", primary.addr))
 	}
-	return p.stop(p.startSwitch(r, want, here))
+	return p.stop(p.startSwitch(r, here))
 }
 
 func (r report) explainNoPrimary(name string) error {
@@ -108,7 +125,7 @@ func (r report) localCopyOf(server node) (node, bool) {
 	if server.isLocal {
 		return server, true
 	}
-	loopback := r.servers[net.JoinHostPort("127.0.0.1", portOf(server.addr))]
+	loopback := r.servers[loopbackOf(server.addr)]
 	return loopback, loopback.isLocal && loopback.err == nil && loopback.info["run_id"] == server.info["run_id"]
 }
 
@@ -118,7 +135,7 @@ func (r report) isAllLocal() bool {
 }
 
 // startSwitch plans the handover from primary, which runs on this host.
-func (p *plan) startSwitch(r report, want goal, primary node) error {
+func (p *plan) startSwitch(r report, primary node) error {
 	if primary.err != nil {
 		return explainMissingRights(primary, primary.err.Error())
 	}
@@ -133,19 +150,47 @@ func (p *plan) startSwitch(r report, want goal, primary node) error {
 			return explainMissingRights(n, "it may not run "+strings.Join(n.lacks, ", "))
 		}
 	}
-	isPromotable := func(i sentinelview.Instance) bool {
-		return i.IsUp() && i["master-link-status"] == "ok" && i["slave-priority"] != "0"
+	if sentinel.info["sentinel_tilt"] == "1" { // it would accept the failover, and leave the writes paused
+		return waitf("%s was stalled or its clock has jumped, so it starts no failover for 30 seconds (TILT)", sentinel.label)
 	}
-	if sentinel.view.Replicas != nil && !slices.ContainsFunc(sentinel.view.Replicas, isPromotable) {
-		return waitf("%s knows no connected replica that it may promote; start one, or see `peer doctor`", sentinel.label)
-	}
-	if remaining := len(primary.respondingReplicas()); want.servers > 0 && remaining <= want.servers/2 {
-		p.warnings = append(p.warnings, "too few other servers are connected, so locks will stop if you stop Redis on this host")
+	state := replication{primary: primary, sentinel: sentinel, replicas: r.servers}
+	if err := cmp.Or(checkLastFailover(sentinels), state.checkCaughtUp(0)); err != nil {
+		return err
 	}
 	p.changes = append(p.changes, Change{
 		Server: primary.label, Summary: "hand over to a replica",
-		apply: func(ctx context.Context, a *Admin) (string, error) { return a.handOver(ctx, primary, sentinel) },
+		apply: func(ctx context.Context, a *Admin) ([]string, error) { return a.handOver(ctx, primary, sentinel) },
 	})
+	return nil
+}
+
+// failoverInterval is the time between two failovers that the guarantee of redis.majority_of requires.
+const failoverInterval = 10 * time.Second
+
+// checkLastFailover returns a waitError until the last failover is failoverInterval old. sentinels all name
+// the current primary.
+func checkLastFailover(sentinels []node) error {
+	epoch := 0
+	for _, s := range sentinels {
+		epoch = max(epoch, s.view.Master.Number("config-epoch"))
+	}
+	if epoch == 0 { // there has been none
+		return nil
+	}
+	// A Sentinel restarts this time when it learns of a failover, but also when it starts. So the highest counts.
+	var age time.Duration
+	for _, s := range sentinels {
+		if s.view.Master.Number("config-epoch") == epoch {
+			age = max(age, s.view.Master.Millis("role-reported-time"))
+		}
+		// A Sentinel that has yet to see the former primary as a replica would undo its promotion at once.
+		if slices.ContainsFunc(s.view.Replicas, func(i sentinelview.Instance) bool { return i.IsUp() && i["role-reported"] == "master" }) {
+			return waitf("%s has not yet seen the former primary become a replica", s.label)
+		}
+	}
+	if age < failoverInterval {
+		return waitf("the last failover was less than %v ago", failoverInterval)
+	}
 	return nil
 }
 
@@ -169,7 +214,7 @@ func (p *plan) finishSwitch(r report, primary node, hasSwitched bool) error {
 		case server.isPrimary():
 			p.changes = append(p.changes, Change{
 				Server: server.label, Summary: "follow the new primary at " + primary.addr,
-				apply: func(ctx context.Context, a *Admin) (string, error) { return a.demoteAt(ctx, server, primary.addr) },
+				apply: func(ctx context.Context, a *Admin) ([]string, error) { return a.completeSwitch(ctx, server, primary) },
 			})
 			return nil
 		case hasSwitched && !server.isConnected():

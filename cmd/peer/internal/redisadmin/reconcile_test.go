@@ -1,0 +1,97 @@
+package redisadmin
+
+import (
+	"context"
+	"errors"
+	"net"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+)
+
+func TestReconcileLooksAgainAfterAFailureThatMayPass(t *testing.T) {
+	errReset := errors.New("connection reset by peer")
+	silent := plan{err: exit.WithCode(exit.Unavailable, errReset)}
+	change := plan{changes: []Change{{target: endpoint{addr: "10.0.0.1:6379"}}}}
+	handover := plan{changes: []Change{{apply: func(context.Context, *Admin) ([]string, error) { return nil, errReset }}}}
+	for name, c := range map[string]struct {
+		plans []plan // all of them must be used, and no more
+		want  error
+	}{
+		"one survey fails":      {[]plan{silent, {}}, nil},
+		"one change fails":      {[]plan{change, {}}, nil},
+		"every survey fails":    {[]plan{silent, silent, silent}, errReset},
+		"every change fails":    {[]plan{change, change, change}, errReset},
+		"a handover fails":      {[]plan{handover}, errReset},
+		"the plan is a refusal": {[]plan{{err: refusef("%w", errReset)}}, errReset},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				dial := func(context.Context, string, string) (net.Conn, error) { return nil, errReset }
+				a := &Admin{cfg: Config{Dial: dial}, opt: &redis.UniversalOptions{}}
+				used := 0
+				_, err := a.reconcile(t.Context(), func([]Change) plan {
+					used++
+					return c.plans[min(used, len(c.plans))-1]
+				})
+				if !errors.Is(err, c.want) || used != len(c.plans) {
+					t.Errorf("reconcile = %v after %d plans, want %v after %d", err, used, c.want, len(c.plans))
+				}
+			})
+		})
+	}
+}
+
+// Like a real plan, the one in this test sees the setting in force, and cannot tell whether it was saved.
+func TestReconcileSucceedsOnlyIfTheChangeIsSaved(t *testing.T) {
+	const (
+		save   = "SENTINEL FLUSHCONFIG"
+		change = "SENTINEL SET main quorum 2"
+	)
+	for name, tt := range map[string]struct {
+		isInForce    bool
+		workingSaves int
+		want         []string
+		wantStatus   int
+	}{
+		"every save works":             {false, 3, []string{save, change, save, save}, exit.OK},
+		"no save works":                {false, 0, []string{save, save, save}, exit.Refused},
+		"the disk fills meanwhile":     {false, 1, []string{save, change, save}, exit.Refused},
+		"an earlier run has not saved": {true, 0, []string{save, save, save}, exit.Refused},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var sent []string
+				network := fakeNetwork{reply: func(_ string, args []string) string {
+					line := strings.Join(args, " ")
+					sent = append(sent, line)
+					if line == change {
+						tt.isInForce = true
+						return replyOK
+					}
+					tt.workingSaves--
+					if tt.workingSaves < 0 {
+						return "-ERR Failed to save config file. Check server logs.\r\n"
+					}
+					return replyOK
+				}}
+				sentinel := node{endpoint: endpoint{addr: "10.0.0.1:26379", isSentinel: true}}
+				_, err := network.admin().reconcile(t.Context(), func([]Change) plan {
+					p := plan{mustSave: []node{sentinel}}
+					if !tt.isInForce {
+						p.change(sentinel, "lower the quorum", command{"SENTINEL", "SET", "main", "quorum", 2})
+					}
+					return p
+				})
+				if statusOf(err) != tt.wantStatus || !slices.Equal(sent, tt.want) {
+					t.Errorf("reconcile = %v after %q, want status %d after %q", err, sent, tt.wantStatus, tt.want)
+				}
+			})
+		})
+	}
+}
