@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -33,6 +34,8 @@ type fakePrimary struct {
 	listed    []string // more replicas for INFO to list, from "port=" on
 	offset    int      // grows with each WAIT, and the replicas keep up with it
 	onWait    func()   // runs during the next WAIT
+
+	commandStats string // the reply to INFO commandstats, which is an error if it begins with ERR
 }
 
 func (p *fakePrimary) change(f func()) {
@@ -74,6 +77,12 @@ func (p *fakePrimary) answer(c *server.Peer, cmd string, args ...string) bool {
 	replicas, refusal, info := p.replicas, p.refusals[cmd], p.info()
 	if p.lagging {
 		replicas = 0
+	}
+	if cmd == "INFO" && slices.Contains(args, "commandstats") {
+		info = p.commandStats
+	}
+	if strings.HasPrefix(info, "ERR") {
+		refusal = info
 	}
 	p.mu.Unlock()
 	switch {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"testing"
 	"time"
 
@@ -123,6 +124,31 @@ func TestMajorityOutlastsAReplicaThatNeverFinishesItsSync(t *testing.T) {
 				t.Errorf("Renew of a lock from before the fault = %v, want nil", err)
 			}
 		})
+	}
+}
+
+// The primary has a confirmed heartbeat when it is promoted again, as Sentinel does after a quick second
+// failover. Both commands must be counted by every kind of server.
+func TestMajorityDistrustsTheHeartbeatAfterAPromotion(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	d := startTrio(t)
+	a := d.hosts[0]
+	client := a.localClient(connections[0], outlastingTTL)
+	a.skipPause()
+	wantCause(t, "a free lock before the backups", takeAndRelease(t, client), granted)
+	backUp(t, a.server)
+	backUp(t, a.server)
+	wantCause(t, "a free lock after two backups", takeAndRelease(t, client), lockclient.CauseNewPrimary)
+	for _, command := range []string{"SLAVEOF", "REPLICAOF"} {
+		a.skipPause()
+		wantCause(t, "a free lock before "+command, takeAndRelease(t, client), granted)
+		awaitServers(t, "the heartbeat is confirmed", func() bool {
+			return !strings.HasSuffix(a.admin.Get(t.Context(), "peer:term:heartbeat").Val(), "|0")
+		})
+		backUp(t, a.server)
+		a.server.Do(command, "NO", "ONE")
+		wantCause(t, "a free lock after "+command, takeAndRelease(t, client), lockclient.CauseNewPrimary)
 	}
 }
 

@@ -45,6 +45,8 @@ type trioServer struct {
 	replaced  bool // since then, another primary has had a write confirmed
 	fullSyncs int8 // full syncs that no review has covered, at most 2
 	leased    bool // a heartbeat has been confirmed recently
+	promoted  bool // Sentinel has chosen it again during that lease, and no client has reviewed that
+	covered   bool // the lease has covered a full sync since that promotion
 }
 
 // A trioReply grants or renews the lock, and has not reached its client yet.
@@ -87,7 +89,9 @@ const (
 	flawNoReview           trioFlaw = "a term continues after any full sync"
 	flawSyncDuringWait     trioFlaw = "the full syncs are counted before the WAIT"
 	flawOldSnapshot        trioFlaw = "a replica returns to a replaced primary without a full sync"
-	flawQuickReturn        trioFlaw = "a replica returns to a replaced primary before its heartbeat has lapsed"
+	flawQuickReturn        trioFlaw = "a replica returns to a replaced primary during its lease, without a promotion"
+	flawUncountedPromotion trioFlaw = "a heartbeat is trusted after a promotion"
+	flawTrustedNotes       trioFlaw = "a promotion ends the lease, but never the term"
 	flawEarlyHeartbeat     trioFlaw = "a heartbeat is confirmed before the review"
 )
 
@@ -165,14 +169,15 @@ type trioSearch struct {
 	flaw       trioFlaw
 	heartbeats bool
 
-	states    int
-	calls     map[trioCall]bool // all that were made
-	violation string
-	trace     []string // the steps to the violation
-	resumed   bool     // a promoted replica's grant was confirmed
-	continued bool     // a term has continued after a full sync
-	returned  bool     // a replaced primary's grant was confirmed
-	outlasted bool     // a grant's WAIT has outlasted a sync of a failing replica
+	states       int
+	calls        map[trioCall]bool // all that were made
+	violation    string
+	trace        []string // the steps to the violation
+	resumed      bool     // a promoted replica's grant was confirmed
+	continued    bool     // a term has continued after a full sync
+	returned     bool     // a replaced primary's grant was confirmed
+	outlasted    bool     // a grant's WAIT has outlasted a sync of a failing replica
+	switchedBack bool     // a replica has returned to a primary that Sentinel chose again during its lease
 }
 
 func (m *trioSearch) steps() []trioStep {
@@ -183,6 +188,8 @@ func (m *trioSearch) steps() []trioStep {
 	for v := range int8(3) {
 		server := 'A' + rune(v)
 		add(func(s *trioState) bool { return s.promote(v) }, "promote %c", server)
+		add(func(s *trioState) bool { return s.switchBack(v) }, "Sentinel switches back to %c", server)
+		add(func(s *trioState) bool { return m.reviewPromotion(s, v) }, "review the promotion at %c", server)
 		add(func(s *trioState) bool { return m.restartEmpty(s, v) }, "restart %c", server)
 		add(func(s *trioState) bool { return m.review(s, v) }, "review at %c", server)
 		add(func(s *trioState) bool { return m.failSync(s, v) }, "%c fails a sync", server)
@@ -240,7 +247,7 @@ func (m *trioSearch) call(s *trioState, script trioScript, client, v int8) bool 
 		reply.fence = 0
 	case m.flaw == flawUnconfirmedGrant:
 		reply.waitsAt = 0
-	case server.fullSyncs > 0:
+	case server.fullSyncs > 0, server.promoted && m.flaw != flawUncountedPromotion:
 		reply = trioReply{}
 	}
 	c.reply = reply
@@ -273,8 +280,11 @@ func (m *trioSearch) replicate(s *trioState, v int8) bool {
 
 // beginFullSync counts a full sync at the server v. The count that follows each WAIT there will refuse its
 // grant. A renewal needs no such check: its client stops before a successor's pause is over.
+//
+// A lease covers the sync even after a promotion, because a client of v0.16.0 may be the first to see it.
 func (m *trioSearch) beginFullSync(s *trioState, v int8) {
 	server := &s.servers[v]
+	server.covered = server.promoted
 	if server.termAge == noRecord || server.leased || m.flaw == flawNoReview {
 		return
 	}
@@ -333,6 +343,25 @@ func (m *trioSearch) review(s *trioState, v int8) bool {
 	}
 	m.continued = m.continued || stayed >= 1
 	return true
+}
+
+// reviewPromotion ends the lease of the server v, and also its term if the lease has covered a sync.
+func (m *trioSearch) reviewPromotion(s *trioState, v int8) bool {
+	server := &s.servers[v]
+	if !server.promoted || m.flaw == flawUncountedPromotion {
+		return false
+	}
+	if server.covered && m.flaw != flawTrustedNotes {
+		server.termAge = noRecord
+	}
+	server.endLease()
+	return true
+}
+
+func (v *trioServer) endLease() {
+	v.leased = false
+	v.promoted = false
+	v.covered = false
 }
 
 // receive gives client its confirmed reply, and checks the promise.
@@ -400,6 +429,11 @@ func (s *trioState) tick() bool {
 // changeRole ends the term of the server v, and with it every WAIT there. The server keeps its data.
 func (s *trioState) changeRole(v, follows int8) {
 	s.servers[v] = trioServer{hold: s.servers[v].hold, follows: follows, termAge: noRecord}
+	s.endWaits(v)
+}
+
+// endWaits drops the replies that wait for a replica at the server v.
+func (s *trioState) endWaits(v int8) {
 	for i := range s.clients {
 		if reply := &s.clients[i].reply; reply.waitsAt == v+1 {
 			*reply = trioReply{}
@@ -416,6 +450,15 @@ func (s *trioState) promote(v int8) bool {
 	wasReplica := s.servers[v].follows != isPrimary
 	s.changeRole(v, isPrimary)
 	return wasReplica && s.spendFault()
+}
+
+// switchBack is Sentinel's promotion of the replaced primary v, which was never demoted. It keeps its id and
+// its term, but loses its clients' connections. The promotion matters only during a lease.
+func (s *trioState) switchBack(v int8) bool {
+	server := &s.servers[v]
+	server.promoted = true
+	s.endWaits(v)
+	return server.replaced && server.leased
 }
 
 // restartEmpty keeps the role of the server v.
@@ -435,7 +478,7 @@ func (s *trioState) flush(v int8) bool {
 	server.hold = trioHold{}
 	server.termAge = noRecord
 	server.fullSyncs = 0
-	server.leased = false
+	server.endLease()
 	return server.follows == isPrimary && s.spendFault()
 }
 
@@ -449,9 +492,11 @@ func (m *trioSearch) follow(s *trioState, v, primary int8) bool {
 	if target.replaced {
 		s.budget.returns--
 	}
-	if target.replaced && m.flaw != flawQuickReturn { // two failovers take longer than a heartbeat lasts
+	byHand := target.replaced && !target.promoted
+	if byHand && m.flaw != flawQuickReturn { // the operator waits longer than a lease lasts
 		s.servers[primary].leased = false
 	}
+	m.switchedBack = m.switchedBack || target.promoted
 	if target.replaced && m.flaw != flawOldSnapshot {
 		m.beginFullSync(s, primary)
 	}
@@ -530,10 +575,13 @@ func TestMajorityModelHoldsWithAReplicaThatKeepsSyncing(t *testing.T) {
 	budget := trioBudget{faults: 1, returns: 1, retries: 1}
 	m := searchTrio(budget, "")
 	t.Log(m)
-	if m.violation != "" || !m.outlasted {
-		t.Errorf("the search finds %v, and a grant outlasted a failed sync: %v; want no violation, and true", m, m.outlasted)
+	if m.violation != "" {
+		t.Errorf("the rules do not keep the promise: %v", m)
+	} else if !m.outlasted || !m.switchedBack {
+		t.Errorf("a grant outlasted a failed sync: %v, Sentinel switched back during a lease: %v; want both, or the search proves nothing",
+			m.outlasted, m.switchedBack)
 	}
-	for _, flaw := range []trioFlaw{flawQuickReturn, flawEarlyHeartbeat} {
+	for _, flaw := range []trioFlaw{flawQuickReturn, flawEarlyHeartbeat, flawUncountedPromotion, flawTrustedNotes} {
 		m := searchTrio(budget, flaw)
 		t.Logf("if %s: %v", flaw, m)
 		if m.violation != "two holders overlap" {

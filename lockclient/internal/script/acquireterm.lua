@@ -9,9 +9,9 @@
 --         "paused left" if the term is too young, with the time left in ms.
 --         What acquire.lua returns otherwise, and also if others hold the lock, so that a job is
 --         skipped at once and a waiter can join the queue. A grant has one more field: the count of
---         full syncs that the term's notes cover, or -1 without notes. The client compares it with
---         the server's count after its WAIT, because a sync can finish during the WAIT. The field
---         is -2 while a heartbeat makes that needless.
+--         full syncs that the term's notes cover. The client compares it with the server's count
+--         after its WAIT, because a sync can finish during the WAIT. The field is -2 while a
+--         heartbeat makes that needless, and -1 without notes or if a promotion needs a review.
 if redis.call('EXISTS', KEYS[7]) == 1 then return 'withdrawn' end
 if ARGV[5] ~= '0' then
 --#include uptime.lua
@@ -44,6 +44,7 @@ if left and left <= 0 then
   if string.sub(answer, 1, 2) ~= '1 ' then return answer end
 --#include termnotes.lua
 --#include heartbeat.lua
+  if promoted then return answer .. ' -1' end
   return string.format('%s %.0f', answer, leased and -2 or notes and notes.covered or -1)
 end
 if held_by_others() then

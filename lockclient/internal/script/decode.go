@@ -28,7 +28,7 @@ type Answer struct {
 
 // Special values of Answer.FullSyncs.
 const (
-	NotReviewed  = -1 // the term has no notes
+	NotReviewed  = -1 // the term has no notes, or a promotion has put them in doubt
 	AnyFullSyncs = -2 // a heartbeat shows that the primary has not been replaced, see heartbeat.lua
 )
 

@@ -11,6 +11,7 @@ do
     heartbeat = {sent = 0, offset = math.huge, confirmed = 0}
   end
 end
+--#include promotions.lua
 -- Clients check every 2 s, and each check confirms the heartbeat of the one before. So 8 s let two checks
 -- fail. A WAIT adds up to 1 s, which stays within the ten seconds that the manual states.
-local leased = heartbeat and now - heartbeat.confirmed < 8000
+local leased = heartbeat and not promoted and now - heartbeat.confirmed < 8000

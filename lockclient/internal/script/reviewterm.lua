@@ -1,5 +1,5 @@
--- reviewterm.lua is included by term.lua, to decide whether a term continues after a full sync; see
--- README.md. It uses the locals of term.lua, and end_term overwrites began, record and heartbeat.
+-- reviewterm.lua is included by term.lua, to decide whether a term continues after a full sync or a
+-- promotion; see README.md. It uses the locals of term.lua, and overwrites began, record and heartbeat.
 local primary_offset = tonumber(string.match(info, 'master_repl_offset:(%d+)') or 0)
 local majority_replicas = math.floor(servers / 2)
 
@@ -22,12 +22,24 @@ local function continue_heartbeat(reviewed, is_due)
   end
 end
 
+local function restart_heartbeat()
+  write_heartbeat(0)
+  heartbeat = nil -- the next call continues it
+  redis.call('SET', promotions_key, string.format('%s|%.0f|%.0f', replid, count_promotions(), syncs))
+end
+
 local function end_term()
   began, record = nil, ''
   redis.call('SET', term_key, record)
-  write_heartbeat(0)
-  heartbeat = nil -- the next call continues it
+  restart_heartbeat()
   prolong_heartbeat()
+end
+
+-- A client of v0.16.0 keeps trusting the heartbeat after a promotion, and may have covered the sync of a
+-- returning replica. So the notes count only if there has been no sync that it could have covered.
+local function review_promotion()
+  if began and syncs ~= syncs_at_last_count then return end_term() end
+  restart_heartbeat()
 end
 
 local function review_term()

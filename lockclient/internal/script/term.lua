@@ -7,7 +7,7 @@
 --         still the current one
 -- Returns "id began age replicas reviewed", with times in ms. began and age are 0 without a record.
 -- replicas is the number of replicas that respond. reviewed is 0 if a "write" is due: the notes are
--- missing, a full sync has put the term in doubt, or it is time for the next heartbeat.
+-- missing, a full sync or a promotion has put the term in doubt, or it is time for the next heartbeat.
 local term_key, servers, action = KEYS[1], tonumber(ARGV[1]), ARGV[2]
 --#include readterm.lua
 --#include termnotes.lua
@@ -52,6 +52,10 @@ local function only_id_has_changed()
 end
 
 if action ~= 'read' then
+  if promoted then
+    review_promotion()
+    promoted = false
+  end
   if began and not notes then -- a client of v0.14.0 has stored the record
     write_notes(syncs, syncs, 0)
   elseif began and must_stay > 0 and syncs ~= notes.covered then
@@ -65,7 +69,7 @@ if action == 'write' then
 elseif action == replid and not began then
   write_record(now)
 end
-local reviewed = began and notes and (must_stay == 0 or leased or syncs == notes.covered)
+local reviewed = began and notes and not promoted and (must_stay == 0 or leased or syncs == notes.covered)
 if heartbeat and must_stay > 0 then
   local is_due = now - heartbeat.sent >= 1000
   if action ~= 'read' then
