@@ -61,7 +61,7 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	lk.finder = election.NewFinder(lk.list)
 	lk.expected = expected.NewReader(func(ctx context.Context) (expected.Snapshot, error) { return expected.Read(ctx, lk.client) })
 	lk.leases = leases.New(leases.Config{
-		Node:  lc.Node,
+		Node: lc.Node, MajorityOf: lc.MajorityOf,
 		Locks: lk.client, User: func(ctx context.Context) access.User { return access.CallerOf(ctx).User() },
 		Waiters: lk.cfg.HTTP.LockWaiters, Limits: lk.limits, Observe: lk.metrics.observeAcquire, Logger: logger, Rand: lk.cfg.Seams.Rand,
 		CallerPID: httpserver.ClientPID, OnLoss: lc.OnEvent,

@@ -9,6 +9,7 @@ import (
 
 	"github.com/peerhq/peer/internal/advisory"
 	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/rideout"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/lease"
 	"github.com/peerhq/peer/lockclient/internal/script"
@@ -317,7 +318,7 @@ var (
 // duration span, beginning no earlier than sent.
 func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sent lease.Moment, span time.Duration) (*Lock, error) {
 	now := lease.Now()
-	holder, ok := lease.NewHolder(now, sent, span, r.TTL)
+	holder, ok := lease.NewHolder(now, sent, span, r.TTL, rideout.LeftAtRenewal(r.TTL, c.cfg.MajorityOf))
 	if !ok {
 		return nil, c.timeoutError(fmt.Errorf("%w: within %v", errLateGrant, span))
 	}

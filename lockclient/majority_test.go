@@ -247,8 +247,8 @@ func TestConfirmedRenewalsShareAWait(t *testing.T) {
 		p.setReplicas(1)
 		before := p.waitCount()
 		time.Sleep(w.TTL)
-		if waits, stats := p.waitCount()-before, c.Stats(); waits != 3 || stats.Held != 100 || stats.RenewFailed != 0 {
-			t.Errorf("%d WAITs in one TTL, with %+v; want 3, and 100 locks without a failed renewal", waits, stats)
+		if waits, stats := p.waitCount()-before, c.Stats(); waits != 9 || stats.Held != 100 || stats.RenewFailed != 0 {
+			t.Errorf("%d WAITs in one TTL, with %+v; want 9, and 100 locks without a failed renewal", waits, stats)
 		}
 	})
 }
@@ -376,5 +376,20 @@ func TestMajorityOfIsRefusedIfNegativeOrWithACluster(t *testing.T) {
 		if err := cfg.Validate(); err == nil || !strings.Contains(err.Error(), "Config.MajorityOf") {
 			t.Errorf("%s: Validate = %v, want an error that names the setting", name, err)
 		}
+	}
+}
+
+// With the default time to live and grace period, a command is stopped 9.85 s after its last renewal. A failover
+// takes up to 7.5 s.
+func TestHolderRenewsOftenEnoughToOutlastAFailover(t *testing.T) {
+	for servers, want := range map[int]uint64{2: 13, 3: 35} {
+		withPrimary(t, func(t *testing.T, w locktest.Env, _ *fakePrimary) {
+			c := w.Client("a", majorityOf(servers))
+			locktest.Hold(t, c, "demo")
+			time.Sleep(time.Minute)
+			if got := c.Stats().Renewed; got != want {
+				t.Errorf("with %d servers, a lock is renewed %d times a minute, want %d", servers, got, want)
+			}
+		})
 	}
 }

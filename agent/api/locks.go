@@ -96,9 +96,9 @@ type LeaseRequest struct {
 	// the release.
 	AtLeastMS *int64 `json:"at_least_ms,omitempty"`
 
-	// Wait delays …/renew until a third of the time to live has passed since the last renewal,
-	// or the agent stops. If the lock is lost meanwhile, the agent answers at once. Leave wait
-	// out after a renewal has failed.
+	// Wait delays …/renew until a third of the time to live has passed since the last renewal
+	// (an eighth with redis.majority_of of 3 or more), or the agent stops. If the lock is lost
+	// meanwhile, the agent answers at once. Leave wait out after a renewal has failed.
 	Wait bool `json:"wait,omitempty"`
 }
 

@@ -1,5 +1,6 @@
 // Package rideout marks the calls of lockclient that retry while Redis restarts, and the releases
-// of holders that could not ride out an outage.
+// of holders that could not ride out an outage. It also says how early a lease is renewed, which decides how
+// long an outage its holder can ride out.
 //
 // The agent marks the calls that it makes for applications. Go programs that use lockclient
 // themselves are promised a prompt error instead, so this is not one of its public options.

@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/rideout"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -65,7 +66,7 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 		_ = l.AtLeast(0) // the client never learned of the lock, so drop the minimum hold time
 	}
 	for err == nil {
-		next := time.NewTimer(renewalCheckDelay(sentDeadline, q.ttl))
+		next := time.NewTimer(t.renewalCheckDelay(sentDeadline, q.ttl))
 		select {
 		case <-next.C:
 			deadline := l.Deadline()
@@ -123,9 +124,9 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 const stopGrace = 1800 * time.Millisecond
 
 // renewalCheckDelay returns how long to wait before checking whether a lock was renewed. until is the
-// lock's current expiry time. The renewal is due when a third of the TTL has passed.
-func renewalCheckDelay(until time.Time, ttl time.Duration) time.Duration {
-	untilDue := max(time.Until(until)-ttl*2/3, 0)
+// lock's current expiry time.
+func (t *Table) renewalCheckDelay(until time.Time, ttl time.Duration) time.Duration {
+	untilDue := max(time.Until(until)-rideout.LeftAtRenewal(ttl, t.majorityOf), 0)
 	margin := max(ttl/50, 5*time.Millisecond)
 	return untilDue + margin
 }

@@ -122,9 +122,8 @@ func notResumedProblem(name string) error {
 		"stop the work that needs the lock, and acquire it again; resume a lease before its deadline, as the same user, and over the unix socket if you acquired it there")
 }
 
-// awaitRenewal blocks a long-polling renewal request until the renewal is due. It returns when a
-// third of l's time to live has passed, l has ended, or the agent stops. A later call for l ends
-// the wait too, so that each lease has at most one waiting request.
+// awaitRenewal blocks a long-polling renewal request until the renewal is due, l has ended,
+// or the agent stops. A later call for l ends the wait too, so that each lease has at most one waiting request.
 func (t *Table) awaitRenewal(ctx context.Context, l *liveLease) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -133,7 +132,7 @@ func (t *Table) awaitRenewal(ctx context.Context, l *liveLease) {
 	}
 	defer context.AfterFunc(t.stopped, cancel)()
 	defer context.AfterFunc(l.Context(), cancel)()
-	sleep(ctx, time.Until(l.Deadline())-l.ttl*2/3)
+	sleep(ctx, time.Until(l.Deadline())-rideout.LeftAtRenewal(l.ttl, t.majorityOf))
 }
 
 // detach leaves the resumable lock l in Redis for the restarted agent, and returns the

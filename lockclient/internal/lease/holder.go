@@ -26,18 +26,19 @@ type Holder struct {
 	RenewErr   error         // why the last renewal failed; nil if it did not
 
 	ttl           time.Duration
-	nextTick      Moment // when the next renewal is due, or at first when to set longHeld
-	longHeld      bool   // held for LongHoldAfter, or for a third of the grant if that is less
-	manualRenewal bool   // automatic renewal is disabled
-	renewWhenLong bool   // RenewNow was called before longHeld was set
-	inFlight      int    // renewals in flight
-	failures      int    // consecutive failed renewals
+	leftAtRenewal time.Duration // a renewal is due when this much of the lease is left
+	nextTick      Moment        // when the next renewal is due, or at first when to set longHeld
+	longHeld      bool          // held for LongHoldAfter, or for a third of the grant if that is less
+	manualRenewal bool          // automatic renewal is disabled
+	renewWhenLong bool          // RenewNow was called before longHeld was set
+	inFlight      int           // renewals in flight
+	failures      int           // consecutive failed renewals
 }
 
 // NewHolder returns the Holder of a lock that was granted for the duration span, counted from sent.
-// ok is false if the grant has expired already.
-func NewHolder(now, sent Moment, span, ttl time.Duration) (h Holder, ok bool) {
-	h = Holder{SentAt: sent, GrantedFor: span, ValidUntil: sent.Add(SafeDuration(span)), ttl: ttl}
+// Each renewal is due when leftAtRenewal remains. ok is false if the grant has expired already.
+func NewHolder(now, sent Moment, span, ttl, leftAtRenewal time.Duration) (h Holder, ok bool) {
+	h = Holder{SentAt: sent, GrantedFor: span, ValidUntil: sent.Add(SafeDuration(span)), ttl: ttl, leftAtRenewal: leftAtRenewal}
 	h.nextTick = now.Add(min(h.ValidUntil.Sub(now)/3, LongHoldAfter))
 	return h, h.Valid(now)
 }
@@ -111,16 +112,15 @@ func (h *Holder) Extend(sent Moment) {
 	}
 }
 
-// schedule makes the next renewal due when less than two thirds of the time to live are left. A
-// lock that was handed over to a waiter begins with less than that, so it is renewed as soon as
-// longHeld is set.
+// schedule makes the next renewal due when less than leftAtRenewal is left. A lock that was handed
+// over to a waiter begins with less than that, so it is renewed as soon as longHeld is set.
 func (h *Holder) schedule() {
 	switch {
 	case !h.longHeld:
 	case h.manualRenewal:
 		h.nextTick = h.ValidUntil
 	default:
-		h.nextTick = h.ValidUntil.Add(-h.ttl * 2 / 3)
+		h.nextTick = h.ValidUntil.Add(-h.leftAtRenewal)
 	}
 }
 

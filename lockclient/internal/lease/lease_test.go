@@ -10,7 +10,7 @@ func at(ms int) Moment { return Moment{Time: time.UnixMilli(int64(1_000_000 + ms
 
 // The steps follow a 12-second lease through its first renewals.
 func TestHolderSchedulesRenewals(t *testing.T) {
-	h, _ := NewHolder(at(1), at(0), 12*time.Second, 12*time.Second)
+	h, _ := NewHolder(at(1), at(0), 12*time.Second, 12*time.Second, 8*time.Second)
 	second := func(int) time.Duration { return time.Second }
 	var renew, settled bool
 	for _, step := range []struct {
