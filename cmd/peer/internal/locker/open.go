@@ -16,11 +16,13 @@ import (
 func Open(ctx context.Context, connector Connector, r Request, errWithoutRedis error) (Locker, error) {
 	noHistory := false
 	inheritsMajority := false
+	releaseTimeout := ReleaseTimeout
 	client, err := connector.Redis(ctx, func(c *lockclient.Config) {
 		c.TTL = r.TTL
 		c.Command = r.Command
 		noHistory = c.NoHistory
 		inheritsMajority = c.MajorityOf > 0 && connector.InheritsMajority()
+		releaseTimeout = directReleaseTimeout(*c)
 	})
 	switch {
 	case err != nil:
@@ -32,7 +34,7 @@ func Open(ctx context.Context, connector Connector, r Request, errWithoutRedis e
 	}
 	publisher := elector.NewRedis(client)
 	publisher.SetLockTTL(r.TTL)
-	return redisLocker{client, publisher, recorder.New(), noHistory, inheritsMajority}, nil
+	return redisLocker{client, publisher, recorder.New(), noHistory, inheritsMajority, releaseTimeout}, nil
 }
 
 // TieOf returns the Tie of held.

@@ -27,6 +27,7 @@ type redisLocker struct {
 	noHistory bool
 	// inheritsMajority is set if redis.majority_of may be meant for another Redis.
 	inheritsMajority bool
+	releaseTimeout   time.Duration
 }
 
 // explain adds a second fix to err if an inherited redis.majority_of may have caused it.
@@ -98,7 +99,7 @@ func (l redisLocker) ConfirmHistory(context.Context, Hold, lockclient.RunKind) e
 }
 
 func (l redisLocker) Release(held Hold) error {
-	return release(held, ReleaseTimeout, l.history, nil)
+	return release(held, l.releaseTimeout, l.history, nil)
 }
 
 func (l redisLocker) Close() error {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/redisconn"
 	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/internal/retry"
 	"github.com/peerhq/peer/lockclient"
@@ -25,6 +26,17 @@ var (
 	// exits before the answer.
 	flushTimeout = exit.MaxDelay(200 * time.Millisecond)
 )
+
+// directReleaseTimeout bounds a release that does not go through the agent. Where the primary can be
+// switched, it outlasts the pause of writes, because exiting would drop the release.
+func directReleaseTimeout(cfg lockclient.Config) time.Duration {
+	opt, err := redisconn.ParseURL(cfg.URL)
+	hasSentinels := err == nil && opt.MasterName != ""
+	if hasSentinels || cfg.MajorityOf > 1 {
+		return max(ReleaseTimeout, restart.ReleaseWindow)
+	}
+	return ReleaseTimeout
+}
 
 var errWaitTimeout = errors.New("time is up")
 

@@ -84,3 +84,25 @@ func TestAwaitReleaseOutlastsAStallButNotAFreeze(t *testing.T) {
 		})
 	}
 }
+
+// `peer redis switch` holds writes back for up to two seconds, and exiting would drop the release.
+func TestDirectReleaseOutlastsASwitch(t *testing.T) {
+	for _, tt := range []struct {
+		cfg          lockclient.Config
+		wantReleased bool
+	}{
+		{lockclient.Config{URL: "redis+sentinel://a,b,c/main"}, true},
+		{lockclient.Config{URL: "redis://proxy", MajorityOf: 3}, true},
+		{lockclient.Config{URL: "redis://single", MajorityOf: 1}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			pause, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond)
+			defer cancel()
+			locks := redisLocker{history: recorder.New(), releaseTimeout: directReleaseTimeout(tt.cfg)}
+			err := locks.Release(unresponsiveHold{expires: time.Now().Add(time.Minute), answer: pause.Done()})
+			if (err == nil) != tt.wantReleased {
+				t.Errorf("with %s, Release = %v, want success: %v", tt.cfg.URL, err, tt.wantReleased)
+			}
+		})
+	}
+}
