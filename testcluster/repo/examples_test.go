@@ -35,6 +35,8 @@ var exampleExempt = map[string]string{
 	"cluster Cluster.SetCandidates":      "is how the agent announces what api.Client.Stand asks for",
 	"cluster ValidateRecordWith":         "is how the agent checks that",
 	"cluster Disk":                       "is the default of Config.FS, which the agent uses too",
+	"lockclient StartTermTransfer":       "is how peer redis switch reads the term, whose format stays in lockclient",
+	"lockclient TermTransfer.Finish":     "is how it writes the term",
 	"agent SampleConfig":                 "is what peer config init writes",
 	"agent/api NewProblem":               "is Kind.Problem with another status",
 	"agent/api SocketDirs":               "is where the agent listens and clients look",

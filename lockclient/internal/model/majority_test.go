@@ -66,14 +66,16 @@ type trioState struct {
 	clients  [2]trioClient
 	granted  int8 // fence of the last grant on any server
 	accepted int8 // fence of the last grant that a client has accepted
+	transfer trioTransfer
 	budget   trioBudget
 }
 
 // A trioBudget is what may still happen in a run.
 type trioBudget struct {
-	faults  int8 // promotions, restarts and flushes
-	returns int8 // of a replica to a replaced primary
-	retries int8 // full syncs that a failing replica begins and never finishes
+	faults   int8 // promotions, restarts and flushes
+	returns  int8 // of a replica to a replaced primary
+	retries  int8 // full syncs that a failing replica begins and never finishes
+	switches int8 // planned ones, see transfer_test.go
 }
 
 // A trioFlaw is a deliberate departure from the rules or their conditions.
@@ -178,6 +180,7 @@ type trioSearch struct {
 	returned     bool     // a replaced primary's grant was confirmed
 	outlasted    bool     // a grant's WAIT has outlasted a sync of a failing replica
 	switchedBack bool     // a replica has returned to a primary that Sentinel chose again during its lease
+	transferred  bool     // a switch has passed on an old term while the lock was held
 }
 
 func (m *trioSearch) steps() []trioStep {
@@ -194,6 +197,8 @@ func (m *trioSearch) steps() []trioStep {
 		add(func(s *trioState) bool { return m.review(s, v) }, "review at %c", server)
 		add(func(s *trioState) bool { return m.failSync(s, v) }, "%c fails a sync", server)
 		add(func(s *trioState) bool { return m.confirmHeartbeat(s, v) }, "%c confirms a heartbeat", server)
+		add(func(s *trioState) bool { return m.exportTerm(s, v) }, "a switch begins at %c", server)
+		add(func(s *trioState) bool { return m.importTerm(s, v) }, "transfer the term to %c", server)
 		add(func(s *trioState) bool { return s.flush(v) }, "flush %c", server)
 		add(func(s *trioState) bool { return m.replicate(s, v) }, "%c catches up", server)
 		add(func(s *trioState) bool { return s.releaseOrphan(v) }, "release at %c", server)
@@ -228,6 +233,9 @@ func (m *trioSearch) call(s *trioState, script trioScript, client, v int8) bool 
 	call := trioCall{script, client, server.hold, server.termAge}
 	m.calls[call] = true
 	result := call.run(s.granted+1, m.flaw)
+	if result.answer == answerYes {
+		s.transfer.recordWrite(v)
+	}
 	server.hold = result.hold
 	if server.termAge == noRecord { // a new record covers the full syncs so far
 		server.fullSyncs = 0
@@ -261,6 +269,7 @@ func (m *trioSearch) replicate(s *trioState, v int8) bool {
 		return false
 	}
 	s.servers[v].hold = s.servers[from].hold
+	s.transfer.recordCopy(v, from)
 	if primary := &s.servers[from]; primary.follows == isPrimary {
 		primary.confirmed = true
 		for i := range s.servers {
@@ -285,6 +294,7 @@ func (m *trioSearch) replicate(s *trioState, v int8) bool {
 func (m *trioSearch) beginFullSync(s *trioState, v int8) {
 	server := &s.servers[v]
 	server.covered = server.promoted
+	s.transfer.synced = s.transfer.synced || s.transfer.isOldPrimary(v)
 	if server.termAge == noRecord || server.leased || m.flaw == flawNoReview {
 		return
 	}
@@ -398,6 +408,7 @@ func (s *trioState) releaseOrphan(v int8) bool {
 	server := &s.servers[v]
 	possible := server.follows == isPrimary && server.hold.holder == orphan
 	server.hold = trioHold{}
+	s.transfer.recordWrite(v)
 	return possible
 }
 
@@ -449,6 +460,7 @@ func (s *trioState) spendFault() bool {
 func (s *trioState) promote(v int8) bool {
 	wasReplica := s.servers[v].follows != isPrimary
 	s.changeRole(v, isPrimary)
+	s.transfer.recordPromotion(v)
 	return wasReplica && s.spendFault()
 }
 
@@ -469,6 +481,7 @@ func (m *trioSearch) restartEmpty(s *trioState, v int8) bool {
 	}
 	s.changeRole(v, follows)
 	s.servers[v].hold = trioHold{}
+	s.transfer.recordRestart(v)
 	return s.spendFault()
 }
 
@@ -479,6 +492,7 @@ func (s *trioState) flush(v int8) bool {
 	server.termAge = noRecord
 	server.fullSyncs = 0
 	server.endLease()
+	s.transfer.recordFlush(v)
 	return server.follows == isPrimary && s.spendFault()
 }
 
@@ -501,6 +515,7 @@ func (m *trioSearch) follow(s *trioState, v, primary int8) bool {
 		m.beginFullSync(s, primary)
 	}
 	s.changeRole(v, primary)
+	s.transfer.recordFollow(v, primary)
 	return s.budget.returns >= 0
 }
 

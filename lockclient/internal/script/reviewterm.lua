@@ -1,5 +1,5 @@
--- reviewterm.lua is included by term.lua, to decide whether a term continues after a full sync or a
--- promotion; see README.md. It uses the locals of term.lua, and overwrites began, record and heartbeat.
+-- reviewterm.lua is included by termstate.lua, to decide whether a term continues after a full sync or a
+-- promotion; see README.md. It uses the locals of that file, and overwrites began, record and heartbeat.
 local primary_offset = tonumber(string.match(info, 'master_repl_offset:(%d+)') or 0)
 local majority_replicas = math.floor(servers / 2)
 

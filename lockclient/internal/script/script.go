@@ -33,6 +33,8 @@ var (
 	quiet        = load("quiet.lua")
 	acquireTerm  = load("acquireterm.lua")
 	term         = load("term.lua")
+	exportTerm   = load("exportterm.lua")
+	importTerm   = load("importterm.lua")
 	release      = load("release.lua")
 	leave        = load("leave.lua")
 	renew        = load("renew.lua")
