@@ -63,7 +63,8 @@ func redisSetupCommand() *cmdline.Command {
 Makes this host's Redis and Sentinel, as the packages installed them, match redis.url,
 redis.majority_of and the password files. Redis gets the password, saves every write to disk,
 and joins the primary. If every Sentinel responds and none knows a primary, the first host
-in the URL becomes the primary. On a host that the URL does not list, nothing changes.
+in the URL becomes the primary, unless it already replicates another. On a host that the URL
+does not list, nothing changes.
 
 The command does not set up TLS or ACL users, and needs Redis 6.2 or later on port 6379.`,
 		Examples: `
@@ -89,8 +90,8 @@ func redisSwitchCommand() *cmdline.Command {
 		Description: `
 Makes sure that this host does not run the primary. If it does, the command waits until the
 replicas have caught up, and pauses all writes for a second or two while Sentinel promotes
-one. It fails if the new primary lacks a write. With redis.majority_of, new locks are then
-paused for their time to live.
+one. It fails if the new primary lacks a write. It also spares new locks the pause of
+redis.majority_of, or warns why it could not.
 
 On any host, the command warns if locks would stop without that host. With --until-safe, it
 first waits until they would not, and exits with status 75 if --wait runs out.
@@ -224,8 +225,8 @@ func redisAdminConfig(inv *invocation) (redisadmin.Config, error) {
 	}
 	paths := redisconn.Paths{Password: r.PasswordFile, SentinelPassword: r.SentinelPasswordFile, CA: r.TLS.CAFile, Cert: r.TLS.CertFile, Key: r.TLS.KeyFile}
 	cfg := redisadmin.Config{
-		Settings:   redisconn.Settings{URL: r.URL, Username: r.Username, ServerName: r.TLS.ServerName, Files: &redisconn.Files{Paths: paths}},
-		MajorityOf: r.MajorityOf, WaitReplicas: r.WaitReplicas, DryRun: inv.Bool("dry-run"), Wait: inv.Duration("wait"),
+		Settings: redisconn.Settings{URL: r.URL, Username: r.Username, ServerName: r.TLS.ServerName, Files: &redisconn.Files{Paths: paths}},
+		Locks:    r.Client(), DryRun: inv.Bool("dry-run"), Wait: inv.Duration("wait"),
 		Lookup: net.DefaultResolver.LookupNetIP, Dial: new(net.Dialer).DialContext,
 	}
 	addrs, err := net.InterfaceAddrs()

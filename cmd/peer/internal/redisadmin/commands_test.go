@@ -47,6 +47,7 @@ func TestPlansSendTheseCommands(t *testing.T) {
 		"setup of a Redis": {sentTo(join, "redis-c"), `
 CONFIG SET appendfsync everysec; CONFIG SET appendonly yes
 CONFIG SET appendfsync always; CONFIG REWRITE
+CONFIG SET repl-diskless-sync-delay 2; CONFIG REWRITE
 CONFIG SET masterauth old; CONFIG SET requirepass old; ACL SETUSER default resetpass #old; CONFIG REWRITE
 REPLICAOF 10.0.0.1 6379; CONFIG REWRITE
 CONFIG SET bind * -::*; CONFIG REWRITE

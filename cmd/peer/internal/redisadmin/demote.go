@@ -11,6 +11,9 @@ func (a *Admin) completeSwitch(ctx context.Context, former, successor node) (war
 	// A primary that has restarted since it was replaced has another ID, and no switch is to blame for its writes.
 	if err == nil && successor.info["master_replid2"] == old.info["master_replid"] {
 		err = checkNothingLost(old, successor, 0)
+		if a.want.servers > 0 {
+			warnings = append(warnings, describePause(errInterrupted))
+		}
 	}
 	return warnings, err
 }
@@ -44,11 +47,14 @@ func (a *Admin) demote(ctx context.Context, n *node, primary string) (warnings [
 	}
 	pipe.Do(ctx, dropClients...)
 	resumed := pipe.Do(ctx, resumeWrites...)
-	saved := pipe.ConfigRewrite(ctx)
 	_, _ = pipe.Exec(ctx)
-	if resumed.Err() == nil && saved.Err() != nil {
-		return []string{fmt.Sprintf("%s has not saved its new role (%v), and would restart as a second primary: add `replicaof %s %s` to its configuration",
-			n.label, saved.Err(), hostOf(primary), portOf(primary))}, nil
+	if resumed.Err() != nil {
+		return nil, resumed.Err()
 	}
-	return nil, resumed.Err()
+	_ = resumePings(ctx, server) // the next report shows a failure
+	if err := server.ConfigRewrite(ctx).Err(); err != nil {
+		return []string{fmt.Sprintf("%s has not saved its new role (%v), and would restart as a second primary: add `replicaof %s %s` to its configuration",
+			n.label, err, hostOf(primary), portOf(primary))}, nil
+	}
+	return nil, nil
 }

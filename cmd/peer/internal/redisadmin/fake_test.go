@@ -73,7 +73,10 @@ func (f *fakeNetwork) record(args []string) {
 	f.log = append(f.log, fmt.Sprint(f.elapsed(), " ", strings.Join(args, " ")))
 }
 
-func (f *fakeNetwork) dial(_ context.Context, _, addr string) (net.Conn, error) {
+func (f *fakeNetwork) dial(ctx context.Context, _, addr string) (net.Conn, error) {
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
 	if hostOf(addr) == "127.0.0.1" {
 		return nil, errRefused
 	}

@@ -58,28 +58,60 @@ func (a *Admin) handOver(ctx context.Context, primary, sentinel node) (warnings 
 		return nil, err
 	}
 
-	ctx = context.WithoutCancel(ctx) // stopping halfway would leave every application's writes paused
-	a.cfg.OnWait("writes are paused while " + sentinel.label + " promotes a replica")
-	deadline := time.Now().Add(maxPause - 2*time.Second)
-	if err := h.startFailover(ctx); err != nil {
-		return nil, h.abort(ctx, err)
+	var term *transfer
+	var termErr error
+	if a.want.servers > 0 {
+		term, termErr = a.startTransfer(ctx, h.primary, h.responsiveReplicas())
 	}
-	addr, err := h.awaitSuccessor(ctx, deadline)
-	if err != nil {
-		return nil, err
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
 	}
-	old, warnings, err := a.demoteAt(ctx, h.primary, addr)
+	// Stopping halfway would leave every application's writes paused.
+	addr, warnings, err := h.replacePrimary(context.WithoutCancel(ctx), term != nil)
 	if err != nil {
 		return warnings, err
 	}
-	successor := a.ask(ctx, scope{}, endpoint{addr: addr, password: a.want.password})
-	switch {
-	case successor.err == nil:
-		return warnings, checkNothingLost(old, successor, h.pausedAt)
-	case !h.hasReached(addr, h.pausedAt):
-		return warnings, lostWrites(successor, fmt.Sprintf("it was not in sync, and does not respond (%v)", successor.err))
+	if term != nil {
+		termErr = term.finish(ctx, addr)
+	}
+	if termErr != nil {
+		warnings = append(warnings, describePause(termErr))
 	}
 	return warnings, nil
+}
+
+// replacePrimary returns the address of the new primary, once the old one follows it.
+func (h *handover) replacePrimary(ctx context.Context, withoutPings bool) (addr string, warnings []string, err error) {
+	h.cfg.OnWait("writes are paused while " + h.sentinel.label + " promotes a replica")
+	if withoutPings {
+		suspendPings(ctx, h.server)
+		defer resumePings(ctx, h.server) // for an abort; a demotion resumes them, and drops this connection
+	}
+	deadline := time.Now().Add(maxPause - 2*time.Second)
+	if err := h.startFailover(ctx); err != nil {
+		return "", nil, h.abort(ctx, err)
+	}
+	if addr, err = h.awaitSuccessor(ctx, deadline); err != nil {
+		return "", nil, err
+	}
+	old, warnings, err := h.demoteAt(ctx, h.primary, addr)
+	if err != nil {
+		return addr, warnings, err
+	}
+	successor := h.ask(ctx, scope{}, endpoint{addr: addr, password: h.want.password})
+	switch {
+	case successor.err == nil:
+		err = checkNothingLost(old, successor, h.pausedAt)
+	case !h.hasReached(addr, h.pausedAt):
+		err = lostWrites(successor, fmt.Sprintf("it was not in sync, and does not respond (%v)", successor.err))
+	}
+	return addr, warnings, err
+}
+
+// responsiveReplicas returns the replicas that have answered the last refresh. No other is asked again, so that
+// a silent one delays neither the writes nor the locks.
+func (h *handover) responsiveReplicas() []string {
+	return slices.DeleteFunc(slices.Collect(maps.Keys(h.replicas)), func(addr string) bool { return !h.hasAnswered(addr) })
 }
 
 func (a *Admin) connectTo(ctx context.Context, n node) (*redis.Client, error) {
@@ -125,7 +157,7 @@ func (h *handover) awaitReplicas(ctx context.Context) error {
 			return waitf("%s is replacing the primary", h.sentinel.label)
 		}
 		if written == 0 {
-			written = h.primary.offset("master_repl_offset")
+			written = h.primary.number("master_repl_offset")
 		}
 		if err := h.checkCaughtUp(written); err == nil || time.Now().After(deadline) {
 			return err
@@ -138,7 +170,7 @@ func (h *handover) startFailover(ctx context.Context) error {
 	if err := send(ctx, h.server, pauseWrites); err != nil {
 		return fmt.Errorf("pause the writes of %s: %w", h.primary.label, err)
 	}
-	responsive := slices.DeleteFunc(slices.Collect(maps.Keys(h.replicas)), func(addr string) bool { return !h.hasAnswered(addr) })
+	responsive := h.responsiveReplicas()
 	for deadline := time.Now().Add(catchUpTimeout); ; time.Sleep(handOverPollInterval) {
 		if err := h.refresh(ctx, responsive, pausedReplicaTimeout); err != nil {
 			return err
@@ -146,7 +178,7 @@ func (h *handover) startFailover(ctx context.Context) error {
 		if h.isUnderWay() { // another run has started it, and needs the pause too
 			return nil
 		}
-		written := h.primary.offset("master_repl_offset")
+		written := h.primary.number("master_repl_offset")
 		err := h.checkCaughtUp(written)
 		if err == nil {
 			h.pausedAt = written

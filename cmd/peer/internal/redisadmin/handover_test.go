@@ -24,13 +24,23 @@ type fakeCluster struct {
 	fakeNetwork
 	// Replica c has the offset 100 from this time on, and the offset 200 this long after the pause.
 	inSyncAt, catchUp time.Duration
-	isSilent          bool  // c answers only the Sentinels and the primary
-	lateBytes         int64 // what a replicates after the promotion
-	isPromotedAlready bool  // an earlier run was killed after the promotion
+	isSilent          bool          // c answers only the Sentinels and the primary
+	lateBytes         int64         // what a replicates after the promotion
+	isPromotedAlready bool          // an earlier run was killed after the promotion
+	lead              time.Duration // of b's clock
+	deniesScripts     bool
+	pingPeriod        string // of a; the default is 10
 
 	pausedAt            time.Time
 	isPromoted, demoted bool
 	isQueueing          bool // after MULTI
+}
+
+func (c *fakeCluster) start() *Admin {
+	c.reply = c.answer
+	c.isPromoted = c.isPromotedAlready
+	c.pingPeriod = cmp.Or(c.pingPeriod, "10")
+	return c.admin()
 }
 
 func (c *fakeCluster) offsetOf(addr string) int64 {
@@ -58,7 +68,7 @@ func (c *fakeCluster) replicas() []string {
 }
 
 func (c *fakeCluster) info(addr string) string {
-	common := fmt.Sprintf("redis_version:7.0.15 run_id:%s master_repl_offset:%d slave_repl_offset:%[2]d", addr, c.offsetOf(addr))
+	common := fmt.Sprintf("redis_version:7.0.15 slave_read_only:1 run_id:%s master_repl_offset:%d slave_repl_offset:%[2]d", addr, c.offsetOf(addr))
 	isOld := !c.isPromoted || addr == addrA && !c.demoted
 	ids := "master_replid:new master_replid2:old second_repl_offset:201"
 	if isOld {
@@ -94,6 +104,19 @@ func (c *fakeCluster) answerAsSentinel(args []string) string {
 	return array()
 }
 
+// answerScript plays the scripts of a term's transfer. The term is a minute old.
+func (c *fakeCluster) answerScript(addr, key string, args []string) string {
+	switch {
+	case c.deniesScripts:
+		return "-NOPERM this user has no permissions to run the 'eval' command\r\n"
+	case addr == addrA:
+		c.record([]string{"export", key})
+		return bulk("old 3 60000 0")
+	}
+	c.record(append([]string{"import"}, args...))
+	return bulk("imported")
+}
+
 func (c *fakeCluster) answer(addr string, args []string) string {
 	line := strings.Join(args, " ")
 	switch {
@@ -105,6 +128,20 @@ func (c *fakeCluster) answer(addr string, args []string) string {
 		return c.info(addr)
 	case line == "CLIENT INFO":
 		return bulk("")
+	case line == "TIME":
+		now := time.Now()
+		if addr == addrB {
+			now = now.Add(c.lead)
+		}
+		return words(fmt.Sprint(now.Unix(), " ", now.Nanosecond()/1000))
+	case args[0] == "EVAL":
+		return c.answerScript(addr, args[3], args[5:])
+	case line == "CONFIG get "+pingPeriod && addr == addrA:
+		return words(pingPeriod + " " + c.pingPeriod)
+	case line == "CONFIG get "+pingPeriod:
+		return array()
+	case strings.HasPrefix(line, "CONFIG SET "+pingPeriod):
+		c.pingPeriod = args[3]
 	case line == "MULTI", c.isQueueing: // the check of the rights, which ends with REPLICAOF
 		c.isQueueing = args[0] != "REPLICAOF"
 		return replyOK
@@ -155,9 +192,7 @@ func TestSwitchPromotesOnlyWhenEveryReplicaHasEveryWrite(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := tt.cluster
-				c.reply = c.answer
-				c.isPromoted = c.isPromotedAlready
-				result, err := c.admin().Switch(t.Context(), false)
+				result, err := c.start().Switch(t.Context(), false)
 				if !slices.Equal(c.log, tt.want) {
 					t.Errorf("the commands are %q, want %q", c.log, tt.want)
 				}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/redisadmin"
 	"github.com/peerhq/peer/internal/redisconn"
+	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/redishosts"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
@@ -55,7 +56,7 @@ func startHosts(t *testing.T) *cluster {
 
 func (c *cluster) reinstall(h *host, password string) {
 	h.Crash()
-	h.Install(password, "repl-diskless-sync-delay 0")
+	h.Install(password)
 	h.Boot()
 }
 
@@ -105,8 +106,8 @@ func (c *cluster) stepThrough(h *host, op operation, between func()) (changes in
 		ctx, interrupt := context.WithCancel(c.t.Context())
 		key := h.Path("redis.key")
 		admin, err := redisadmin.New(redisadmin.Config{
-			Settings:   redisconn.Settings{URL: c.URL(), Files: &redisconn.Files{Paths: redisconn.Paths{Password: key, SentinelPassword: key}}},
-			MajorityOf: 3, Wait: 2 * time.Minute,
+			Settings: redisconn.Settings{URL: c.URL(), Files: &redisconn.Files{Paths: redisconn.Paths{Password: key, SentinelPassword: key}}},
+			Locks:    lockclient.Config{MajorityOf: 3}, Wait: 2 * time.Minute,
 			LocalIPs: []netip.Addr{netip.MustParseAddr(h.IP)}, Lookup: net.DefaultResolver.LookupNetIP, Dial: h.Dial,
 			OnWait: func(reason string) { c.t.Logf("%s waits: %s", h.Name, reason) },
 			OnChange: func(change redisadmin.Change) {

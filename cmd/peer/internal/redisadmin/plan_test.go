@@ -53,7 +53,7 @@ func freshSite(here string) *site {
 
 func (s *site) reinstall(h string) {
 	s.server[h] = &node{
-		users: openUsers, config: map[string]string{"maxmemory-policy": "noeviction", "appendonly": "no", "appendfsync": "everysec"},
+		users: openUsers, config: map[string]string{"maxmemory-policy": "noeviction", "appendonly": "no", "appendfsync": "everysec", "repl-diskless-sync-delay": "5"},
 		info: map[string]string{
 			"redis_version": "7.0.15", "config_file": "redis.conf", "run_id": "new-" + h, "role": "master", "master_replid": "new-" + h,
 			"aof_rewrite_in_progress": "0", "aof_rewrite_scheduled": "0", "aof_last_bgrewrite_status": "ok",

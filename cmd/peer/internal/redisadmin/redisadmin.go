@@ -20,13 +20,13 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/redisconn"
+	"github.com/peerhq/peer/lockclient"
 )
 
 // Config configures an Admin.
 type Config struct {
 	redisconn.Settings
-	MajorityOf   int
-	WaitReplicas int
+	Locks lockclient.Config // the settings of the clients
 
 	DryRun bool
 	Wait   time.Duration // how long to wait for other hosts
@@ -76,7 +76,7 @@ func New(cfg Config) (*Admin, error) {
 		files.AddTo(opt.TLSConfig)
 	}
 	return &Admin{cfg: cfg, opt: opt, want: goal{
-		name: opt.MasterName, servers: cfg.MajorityOf, waitReplicas: cfg.WaitReplicas,
+		name: opt.MasterName, servers: cfg.Locks.MajorityOf, waitReplicas: cfg.Locks.WaitReplicas,
 		password: *cmp.Or(files.Password, &opt.Password), sentinelPassword: *cmp.Or(files.SentinelPassword, &opt.SentinelPassword),
 		usesTLS:   opt.TLSConfig != nil,
 		usesUsers: redisconn.HasACLUsers(opt),
@@ -97,6 +97,7 @@ type Change struct {
 	Server  string `json:"server"` // such as "Redis on host-a"
 	Summary string `json:"change"` // such as "require the password"
 
+	isSwitch bool // it makes the primary on this host a replica
 	target   endpoint
 	commands []command // sent in one write, so that no interruption comes between them
 	// apply, if it is set, replaces commands. A waitError means that it has changed nothing yet.

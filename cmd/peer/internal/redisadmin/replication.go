@@ -65,10 +65,10 @@ func (r replication) mayBePromoted(addr string) bool {
 // own word comes first, because it reports to the primary only once a second.
 func (r replication) hasReached(addr string, offset int64) bool {
 	if replica := r.replicas[addr]; r.hasAnswered(addr) {
-		return replica.isCopyOf(r.primary) && replica.isConnected() && replica.offset("slave_repl_offset") >= offset
+		return replica.isCopyOf(r.primary) && replica.isConnected() && replica.number("slave_repl_offset") >= offset
 	}
 	listed, isListed := find(r.primary.replicas(), addr)
-	return isListed && isReporting(listed) && parseOffset(listed["offset"]) >= max(offset, 1)
+	return isListed && isReporting(listed) && parseNumber(listed["offset"]) >= max(offset, 1)
 }
 
 // checkCaughtUp returns a waitError unless Sentinel has a replica to promote, and each one that it may promote
@@ -110,8 +110,8 @@ func checkNothingLost(old, successor node, paused int64) error {
 	if successor.info["master_replid2"] != old.info["master_replid"] {
 		return lostWrites(successor, "it was not in sync with "+old.label)
 	}
-	received := successor.offset("second_repl_offset") - 1
-	missing := old.offset("master_repl_offset") - received
+	received := successor.number("second_repl_offset") - 1
+	missing := old.number("master_repl_offset") - received
 	lacksOnlyPings := missing%pingSize == 0 && received >= paused
 	if missing > 0 && !lacksOnlyPings {
 		return lostWrites(successor, fmt.Sprintf("it lacks the last %d bytes that %s has replicated", missing, old.label))

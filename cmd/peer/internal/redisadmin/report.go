@@ -38,6 +38,7 @@ type endpoint struct {
 	addr       string
 	isSentinel bool
 	password   string
+	db         int
 	// viaLoopback reaches a server on this host that does not listen to the network yet.
 	viaLoopback bool
 }
@@ -55,6 +56,7 @@ type node struct {
 	config  map[string]string // CONFIG GET, or SENTINEL CONFIG GET
 	users   []string          // ACL LIST
 	id      string            // SENTINEL MYID
+	clock   clockOffset       // TIME
 	watched []string          // the names of all primaries that a Sentinel monitors
 
 	hasExample bool // the Sentinel monitors the packages' example, which setup leaves out of view
@@ -78,12 +80,12 @@ func (n node) defaultUser() []string {
 // isOpen reports whether n has no password. It then accepts any, so a login proves nothing.
 func (n node) isOpen() bool { return slices.Contains(n.defaultUser(), "nopass") }
 
-// offset returns a replication offset from n's INFO, or 0.
-func (n node) offset(field string) int64 { return parseOffset(n.info[field]) }
+// number returns a numeric field of n's INFO, or 0.
+func (n node) number(field string) int64 { return parseNumber(n.info[field]) }
 
-func parseOffset(text string) int64 {
-	offset, _ := strconv.ParseInt(text, 10, 64)
-	return offset
+func parseNumber(text string) int64 {
+	number, _ := strconv.ParseInt(text, 10, 64)
+	return number
 }
 
 func (n node) isPrimary() bool { return n.info["role"] == "master" }

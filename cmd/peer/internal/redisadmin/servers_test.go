@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/redisadmin"
@@ -286,4 +287,36 @@ func TestSetupAfterAChangeOfAddresses(t *testing.T) {
 		}
 		repair(c, c.a, exit.Timeout)
 	})
+}
+
+// This test needs Redis 7 or later.
+func TestSwitchSparesLocksThePause(t *testing.T) {
+	slow.Test(t)
+	c := startCluster(t)
+	c.wantHealthy()
+	for _, h := range c.Hosts {
+		c.do(h, redishosts.Redis, "CONFIG", "SET", "repl-ping-replica-period", "1") // so that one would fall into the switch
+	}
+	c.peer(c.c, 0, "lock", "--ttl", "2s", "--wait", "2m", "--connect-wait", "2m", "first", "--", "true")
+	c.ageTerm(c.a)
+
+	if out := c.peer(c.a, 0, "redis", "switch", "--until-safe"); strings.Contains(out, "warning") || strings.Contains(out, "start that server") {
+		t.Errorf("the switch printed %q, want no warning and no advice", out)
+	}
+	c.peer(c.c, 0, "lock", "--ttl", "1h", "--wait", "0", "second", "--", "true")
+	if period := fmt.Sprint(c.do(c.a, redishosts.Redis, "CONFIG", "GET", "repl-ping-replica-period")); period != "[repl-ping-replica-period 1]" {
+		t.Errorf("after the switch, the old primary has %s, want a period of 1", period)
+	}
+	if files := c.configuration(); strings.Count(files, "repl-ping-replica-period 1\n") != 3 || strings.Count(files, "repl-diskless-sync-delay 2\n") != 3 {
+		t.Errorf("the saved settings are\n%s\nwant a period of 1 and a sync delay of 2 on each host", files)
+	}
+}
+
+// ageTerm makes the term on h a day older.
+func (c *cluster) ageTerm(h *host) {
+	record := c.do(h, redishosts.Redis, "GET", "peer:term").(string)
+	fields := strings.Fields(record)
+	older := fmt.Sprint(fields[0], " ", fields[1], " ", time.Now().Add(-24*time.Hour).UnixMilli())
+	notes := strings.Replace(c.do(h, redishosts.Redis, "GET", "peer:term:notes").(string), record, older, 1)
+	c.do(h, redishosts.Redis, "MSET", "peer:term", older, "peer:term:notes", notes)
 }

@@ -58,6 +58,7 @@ func planSetup(r report, want goal) plan {
 		return s.stop(err)
 	}
 	s.monitor(primary)
+	s.repairPings(r)
 	if len(s.changes) > 0 {
 		return s.plan
 	}
@@ -195,6 +196,14 @@ func (s *setup) secureSentinel() {
 	}
 }
 
+// After a restart, a primary has no majority until a replica has synced, and Redis delays that by
+// repl-diskless-sync-delay seconds. With 0 or 1, a replica that can never finish a sync asks for one so often that
+// it causes a pause.
+const (
+	defaultSyncDelay = "5"
+	syncDelay        = "2"
+)
+
 // configureServer plans the changes of this host's Redis. The network comes last, so that nobody ever
 // sees it without a password, or as an empty primary.
 func (s *setup) configureServer(primary node) error {
@@ -210,6 +219,9 @@ func (s *setup) configureServer(primary node) error {
 	}
 	if config["appendonly"] != "yes" || config["appendfsync"] != "always" {
 		s.change(server, "save every write to disk", command{"CONFIG", "SET", "appendfsync", "always"})
+	}
+	if config["repl-diskless-sync-delay"] == defaultSyncDelay {
+		s.change(server, "start a full sync after "+syncDelay+" seconds", command{"CONFIG", "SET", "repl-diskless-sync-delay", syncDelay})
 	}
 	if server.isOpen() || config["masterauth"] == "" {
 		commands := []command{{"CONFIG", "SET", "masterauth", s.want.password}}

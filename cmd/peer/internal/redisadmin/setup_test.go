@@ -11,9 +11,9 @@ func TestSetupPlan(t *testing.T) {
 	secure := func(h string, more ...string) []string {
 		return append([]string{"sentinel-" + h + ": require the password", "sentinel-" + h + ": stop monitoring"}, more...)
 	}
-	first := secure("a", "redis-a: turn on the append-only file", "redis-a: save every write", "redis-a: require and use the password",
+	first := secure("a", "redis-a: turn on the append-only file", "redis-a: save every write", "redis-a: start a full sync", "redis-a: require and use the password",
 		"redis-a: listen on all", "sentinel-a: monitor the primary at 10.0.0.1:6379")
-	join := secure("c", "redis-c: turn on the append-only file", "redis-c: save every write", "redis-c: require and use the password",
+	join := secure("c", "redis-c: turn on the append-only file", "redis-c: save every write", "redis-c: start a full sync", "redis-c: require and use the password",
 		"redis-c: follow the primary at 10.0.0.1:6379", "redis-c: listen on all", "sentinel-c: monitor the primary at 10.0.0.1:6379")
 	refused := func(text string) []string { return []string{"warning: sentinel-", text} } // the Sentinel is still open
 	done := []string{"done: 10.0.0.1:6379"}
@@ -144,6 +144,14 @@ func TestSetupPlan(t *testing.T) {
 			delete(s.server["b"].info, "master_host")
 			s.eachSentinel(func(n *node) { n.view.Replicas[0]["ip"] = "10.0.0.12" })
 		}, []string{"exit 77: redis-b has been set up before, but the Sentinels know no server at 10.0.0.2: if this host's address has changed"}},
+		"Redis's default sync delay": {
+			runningSite("b"), func(s *site) { s.server["b"].config["repl-diskless-sync-delay"] = "5" }, []string{"redis-b: start a full sync after 2 seconds"},
+		},
+		"a chosen sync delay": {runningSite("b"), func(s *site) { s.server["b"].config["repl-diskless-sync-delay"] = "10" }, done},
+		"a killed switch has suspended the pings": {
+			runningSite("b"), func(s *site) { s.server["a"].config[pingPeriod] = "1717000010" }, []string{"redis-a: restore repl-ping-replica-period"},
+		},
+		"a chosen period for pings": {runningSite("b"), func(s *site) { s.server["a"].config[pingPeriod] = "2000000000" }, done},
 		"a cluster has shrunk": {
 			runningSite("b"), func(s *site) { s.sentinel["c"].view.Master["quorum"] = "3" }, []string{"sentinel-c: lower the quorum to 2"},
 		},

@@ -196,7 +196,7 @@ func (a *Admin) connect(ctx context.Context, e endpoint) (*redis.Client, error) 
 		user = a.opt.SentinelUsername
 	}
 	return redis.NewClient(&redis.Options{
-		Addr: addr, Username: user, Password: e.password, ClientName: a.clientName,
+		Addr: addr, Username: user, Password: e.password, DB: e.db, ClientName: a.clientName,
 		Dialer:   func(context.Context, string, string) (net.Conn, error) { return conn, nil },
 		Protocol: 2, MaxRetries: -1, PoolSize: 1, PipelinePoolSize: -1, ReadTimeout: replyTimeout, ContextTimeoutEnabled: true,
 		DisableIdentity: true, MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},

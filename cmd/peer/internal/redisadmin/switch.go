@@ -19,7 +19,10 @@ import (
 func (a *Admin) Switch(ctx context.Context, untilSafe bool) (Result, error) {
 	a.want.untilSafe = untilSafe
 	sc := scope{servers: a.serversForSwitch(ctx), inspect: inspectForSwitch}
-	return a.reconcile(ctx, func(done []Change) plan { return planSwitch(a.survey(ctx, sc), a.want, len(done) > 0) })
+	return a.reconcile(ctx, func(done []Change) plan {
+		hasSwitched := slices.ContainsFunc(done, func(c Change) bool { return c.isSwitch })
+		return planSwitch(a.survey(ctx, sc), a.want, hasSwitched)
+	})
 }
 
 // serversForSwitch returns a function that lists the replicas that are up, and where this host may run one.
@@ -53,6 +56,7 @@ func inspectForSwitch(ctx context.Context, rdb *redis.Client, n *node) error {
 		n.info, _ = readInfo(ctx, rdb)                                                     // it only shows TILT, so a user without that right can still switch
 		return nil
 	}
+	n.config = rdb.ConfigGet(ctx, pingPeriod).Val() // a switch also works without that right
 	if !n.isLocal || !n.isPrimary() {
 		return nil
 	}
@@ -76,7 +80,7 @@ func inspectForSwitch(ctx context.Context, rdb *redis.Client, n *node) error {
 	return nil
 }
 
-// planSwitch decides the next step of a switch. hasSwitched is true once this run has made a change.
+// planSwitch decides the next step of a switch. hasSwitched is true once this run has demoted a primary.
 func planSwitch(r report, want goal, hasSwitched bool) plan {
 	var p plan
 	primary, err := r.findPrimary(want.name, r.monitoring())
@@ -158,7 +162,7 @@ func (p *plan) startSwitch(r report, primary node) error {
 		return err
 	}
 	p.changes = append(p.changes, Change{
-		Server: primary.label, Summary: "hand over to a replica",
+		Server: primary.label, Summary: "hand over to a replica", isSwitch: true,
 		apply: func(ctx context.Context, a *Admin) ([]string, error) { return a.handOver(ctx, primary, sentinel) },
 	})
 	return nil
@@ -213,7 +217,7 @@ func (p *plan) finishSwitch(r report, primary node, hasSwitched bool) error {
 			return waitf("%s has been replaced, but Sentinel has not yet made it a replica", server.label)
 		case server.isPrimary():
 			p.changes = append(p.changes, Change{
-				Server: server.label, Summary: "follow the new primary at " + primary.addr,
+				Server: server.label, Summary: "follow the new primary at " + primary.addr, isSwitch: true,
 				apply: func(ctx context.Context, a *Admin) ([]string, error) { return a.completeSwitch(ctx, server, primary) },
 			})
 			return nil
@@ -221,5 +225,6 @@ func (p *plan) finishSwitch(r report, primary node, hasSwitched bool) error {
 			return waitf("%s is connecting to the new primary at %s; if this lasts, check its log and its `masterauth`", server.label, primary.addr)
 		}
 	}
+	p.repairPings(r)
 	return nil
 }

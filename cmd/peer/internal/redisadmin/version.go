@@ -19,6 +19,10 @@ func (n node) checkVersion() error {
 	return nil
 }
 
+// replicatesExpiryTimes reports whether n's replicas expire a key at the same time as n. Redis 6 sends them a
+// duration instead.
+func (n node) replicatesExpiryTimes() bool { return !strings.HasPrefix(n.info["redis_version"], "6.") }
+
 // release returns the server's product and version, such as "Redis 7.0". The patch level does not affect
 // the format of a sync. Valkey reports a fixed redis_version.
 func (n node) release() string {

@@ -1,0 +1,64 @@
+package redisadmin
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestSwitchTransfersTheTermLastAndRestoresThePings(t *testing.T) {
+	begin := []string{"0s export peer:term", "0s CONFIG SET repl-ping-replica-period 1717000010", "0s CLIENT PAUSE 30000 WRITE"}
+	demotion := []string{
+		"0s REPLICAOF 10.0.0.2 6379", "0s CLIENT KILL TYPE normal", "0s CLIENT UNPAUSE", "0s CONFIG SET repl-ping-replica-period 10", "0s CONFIG rewrite",
+	}
+	switched := slices.Concat(begin, []string{"0s SENTINEL FAILOVER main"}, demotion)
+	importedAt := func(at string) []string { return append(slices.Clone(switched), at+" import 3 new 0 60000") }
+	for name, tt := range map[string]struct {
+		cluster     *fakeCluster
+		interruptAt time.Duration
+		want        []string
+		wantWarning string
+	}{
+		"the clocks agree":       {cluster: &fakeCluster{}, want: importedAt("0s")},
+		"the successor is ahead": {cluster: &fakeCluster{lead: 10 * time.Millisecond}, want: importedAt("2s")},
+		"it is far ahead":        {cluster: &fakeCluster{lead: time.Second}, want: switched, wantWarning: "may be 1s ahead"},
+		"Ctrl-C during the wait": {cluster: &fakeCluster{lead: 10 * time.Millisecond}, interruptAt: time.Second, want: switched, wantWarning: "interrupted"},
+		"a write was lost":       {cluster: &fakeCluster{lateBytes: 31}, want: switched},
+		"the switch is aborted": {
+			cluster: &fakeCluster{catchUp: time.Hour}, want: append(slices.Clone(begin), "3.1s CLIENT UNPAUSE", "3.1s CONFIG SET repl-ping-replica-period 10"),
+		},
+		"the user may not run scripts": {
+			cluster:     &fakeCluster{deniesScripts: true},
+			want:        slices.DeleteFunc(slices.Clone(switched[1:]), func(line string) bool { return strings.Contains(line, "CONFIG SET") }),
+			wantWarning: "NOPERM",
+		},
+		"a killed switch is completed": {cluster: &fakeCluster{isPromotedAlready: true, pingPeriod: "1717000010"}, want: demotion, wantWarning: "interrupted"},
+		"Sentinel has completed it": {
+			cluster: &fakeCluster{isPromotedAlready: true, demoted: true, pingPeriod: "1717000010"}, want: demotion[3:],
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := tt.cluster
+				admin := c.start()
+				admin.want.servers = 3
+				ctx, interrupt := context.WithCancel(t.Context())
+				defer interrupt()
+				if tt.interruptAt > 0 {
+					time.AfterFunc(tt.interruptAt, interrupt)
+				}
+				result, _ := admin.Switch(ctx, false)
+				if !slices.Equal(c.log, tt.want) {
+					t.Errorf("the commands are %q, want %q", c.log, tt.want)
+				}
+				if got := fmt.Sprint(result.Warnings); !strings.Contains(got, tt.wantWarning) || tt.wantWarning == "" && got != "[]" {
+					t.Errorf("the warnings are %s, want %q", got, tt.wantWarning)
+				}
+			})
+		})
+	}
+}
