@@ -19,6 +19,7 @@ contents:
   - {src: cmd/peer/packaging/systemd/peer.yaml, dst: /etc/peer/peer.yaml, type: config|noreplace}
   - {src: cmd/peer/packaging/systemd/peer.service, dst: /usr/lib/systemd/system/peer.service}
   - {src: cmd/peer/packaging/systemd/peer-elect@.service, dst: /usr/lib/systemd/system/peer-elect@.service}
+  - {src: cmd/peer/packaging/systemd/redis-switch.conf, dst: /usr/lib/peer/redis-switch.conf}
   - {dst: /etc/peer/elect, type: dir}
   - {src: cmd/peer/packaging/systemd/peer.sysusers, dst: /usr/lib/sysusers.d/peer.conf}
   - {src: cmd/peer/packaging/completion/peer.bash, dst: /usr/share/bash-completion/completions/peer}

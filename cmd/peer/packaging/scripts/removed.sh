@@ -6,6 +6,9 @@ set -e
 # rpm has no purge. systemctl cannot disable a unit whose file is gone.
 if [ "$1" = purge ] || [ "$1" = 0 ]; then
 	rm -f /etc/systemd/system/*.wants/peer.service /etc/systemd/system/*.wants/peer-elect@*.service
+	for link in /etc/systemd/system/*.service.d/*.conf; do
+		[ "$(readlink "$link")" != /usr/lib/peer/redis-switch.conf ] || rm -f "$link"
+	done
 fi
 if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
