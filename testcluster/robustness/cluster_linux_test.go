@@ -71,7 +71,7 @@ func (c *cluster) startRedis(plan Plan) {
 		diskless = "repl-diskless-sync no"
 	}
 	for _, h := range c.hosts {
-		h.Install(redishosts.Password, diskless, "repl-diskless-sync-delay 1")
+		h.Install(redishosts.Password, diskless)
 		for name, port := range map[string]string{"redis": redishosts.Redis, "sentinel": redishosts.Sentinel} {
 			h.supervise(unit{name: name, args: append(h.ServerArgs(port), "--logfile", "")}, every(100*time.Millisecond))
 		}

@@ -4,10 +4,13 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"os/exec"
 	"slices"
 	"sync"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/peerhq/peer/testcluster/redishosts"
 	"github.com/peerhq/peer/testcluster/testenv"
@@ -84,7 +87,7 @@ func (c *cluster) begin(f Fault, h *host) (undo func()) {
 		reply, err := h.Do(redishosts.Sentinel, "SENTINEL", "FAILOVER", redishosts.Name)
 		c.logf(h.Name+"/failover", "%v %v", reply, err)
 	case Switch:
-		c.runOnce(h, "switch", testenv.Binary(c.t), "redis", "switch", "--wait", "10s")
+		return c.startSwitch(h, f.What)
 	case Backup:
 		args := []string{"BGSAVE"}
 		if f.What == "rdb" {
@@ -103,12 +106,31 @@ func stopUnit(h *host, name string, sig syscall.Signal) (enable func()) {
 	return enable
 }
 
+// startSwitch returns a function that sends the switch the signal with this name, if any, and waits for it.
+func (c *cluster) startSwitch(h *host, signal string) (end func()) {
+	cmd := c.loggedCommand(h, "switch", testenv.Binary(c.t), "redis", "switch", "--wait", "10s")
+	if err := cmd.Start(); err != nil {
+		c.t.Error(err)
+		return func() {}
+	}
+	return func() {
+		if sig := unix.SignalNum("SIG" + signal); sig != 0 {
+			_ = cmd.Process.Signal(sig) // it may have ended
+		}
+		c.logf(h.Name+"/switch", "[%v]", cmd.Wait())
+	}
+}
+
 func (c *cluster) runOnce(h *host, name string, args ...string) {
+	c.logf(h.Name+"/"+name, "[%v]", c.loggedCommand(h, name, args...).Run())
+}
+
+func (c *cluster) loggedCommand(h *host, name string, args ...string) *exec.Cmd {
 	cmd := h.Command(args...)
 	cmd.Env = h.Env()
 	cmd.Stdout = &logWriter{recorder: c.recorder, source: h.Name + "/" + name}
 	cmd.Stderr = cmd.Stdout
-	c.logf(h.Name+"/"+name, "[%v]", cmd.Run())
+	return cmd
 }
 
 // blockSnapshots restarts Redis with a directory in its snapshot's place. The restart makes it ask for a

@@ -21,7 +21,7 @@ const (
 	Wipe     Kind = "wipe"     // Redis dies and loses its disk
 	Stuck    Kind = "stuck"    // Redis restarts, and can never finish a sync
 	Failover Kind = "failover" // SENTINEL FAILOVER
-	Switch   Kind = "switch"   // peer redis switch
+	Switch   Kind = "switch"   // peer redis switch; with "KILL" or "INT", it gets that signal when the fault ends
 	Backup   Kind = "backup"   // "bgsave", or "rdb" for redis-cli --rdb
 	Cut      Kind = "cut"      // no packets of a port, or of "all", pass to or from the host
 	Deaf     Kind = "deaf"     // as Cut, but only packets to the host
@@ -37,7 +37,8 @@ var choices = func() map[Kind][]string {
 	units := []string{"redis", "redis", "sentinel", "agent"}
 	ports := []string{"all", "all", "all", "6379", "6379", "26379", "7946"}
 	return map[Kind][]string{
-		Power: none, Kill: units, Stop: units, Freeze: units, Wipe: none, Stuck: none, Failover: none, Switch: none,
+		Power: none, Kill: units, Stop: units, Freeze: units, Wipe: none, Stuck: none, Failover: none,
+		Switch: {"-", "-", "KILL", "INT"},
 		Backup: {"bgsave", "rdb"}, Cut: ports, Deaf: ports, Mute: ports, Bridge: ports, Lossy: {"10", "30", "60"}, MTU: {"350"},
 	}
 }()
@@ -126,7 +127,7 @@ func parseFault(word string) (f Fault, ok bool) {
 // RandomPlan starts a fault every 2 to 10 seconds for this long, with up to three at once. Each plan
 // draws from only a few kinds, so that rare pairs meet more often.
 func RandomPlan(r *rand.Rand, lasts time.Duration) Plan {
-	kinds := []Kind{Power, Power, Kill, Stop, Freeze, Wipe, Stuck, Failover, Switch, Backup, Cut, Deaf, Mute, Bridge, Lossy, MTU}
+	kinds := []Kind{Power, Power, Kill, Stop, Freeze, Wipe, Stuck, Failover, Switch, Switch, Backup, Cut, Deaf, Mute, Bridge, Lossy, MTU}
 	r.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	kinds = kinds[:3+r.IntN(6)]
 	atOnce := pick(r, 2, 2, 3)
@@ -147,8 +148,11 @@ func randomFault(r *rand.Rand, kind Kind) Fault {
 	f.Host = pick(r, append([]string{OnPrimary, OnPrimary, OnLeader}, Hosts...)...)
 	f.Lasts = pick(r, between(r, 1, 6), between(r, 4, 15), between(r, 8, 25), between(r, 8, 50))
 	switch kind {
-	case Failover, Switch, Backup:
+	case Failover, Backup:
 		f.Lasts = 0
+	case Switch: // elsewhere it changes nothing, and it pauses the writes for about a second
+		f.Host = OnPrimary
+		f.Lasts = between(r, 0, 2)
 	case Kill, Stop, Wipe:
 		f.Lasts = pick(r, 0, f.Lasts)
 	case Stuck: // it does harm only by lasting
