@@ -132,7 +132,9 @@ func (c *Client) openHold(ctx, holdCtx context.Context, name string, o LockOptio
 	if err := o.refuseAtMost("Hold"); err != nil {
 		return nil, err
 	}
-	body, err := json.Marshal(o.request())
+	request := o.request()
+	request.Claim = o.Claim
+	body, err := json.Marshal(request)
 	if err != nil {
 		return nil, fmt.Errorf("encode request: %w", err)
 	}
@@ -146,11 +148,17 @@ func (c *Client) openHold(ctx, holdCtx context.Context, name string, o LockOptio
 	raw, _ := io.ReadAll(io.LimitReader(resp.Body, maxEventLine))
 	resp.Body.Close()
 	err = c.refused(resp.Response, raw)
-	if o.Resumable && refusesNewFields(err) {
+	switch { // an older agent gets the request without its newest field
+	case !refusesNewFields(err):
+		return nil, err
+	case o.Claim:
+		o.Claim = false
+	case o.Resumable:
 		o.Resumable = false
-		return c.openHold(ctx, holdCtx, name, o)
+	default:
+		return nil, err
 	}
-	return nil, err
+	return c.openHold(ctx, holdCtx, name, o)
 }
 
 var errNotConfirmed = errors.New("the agent did not confirm the lock before its deadline")

@@ -36,6 +36,11 @@ type LockRequest struct {
 	// then ends with the event detached instead of lost, and continues as a lease.
 	Resumable bool `json:"resumable,omitempty"`
 
+	// Claim keeps a stopped client from blocking the lock. It applies only to …/hold. After a
+	// wait, the agent sends the event offered, and gives the lock up unless the client renews
+	// that lease within a third of ttl_ms (at least a second, and at most a minute).
+	Claim bool `json:"claim,omitempty"`
+
 	// Process is the PID field translated to the agent's PID namespace. It is set only if the
 	// request came over the unix socket from that process or one of its descendants. The lease
 	// is released when the process ends. The agent sets this field, not the client.
@@ -115,6 +120,7 @@ type HoldEventType string
 // The types of a HoldEvent. Each comment begins with the fields that the event sets.
 const (
 	HoldWaiting  HoldEventType = "waiting"  // Position, Holder; with Reason while the lock is unavailable, then maybe without Position
+	HoldOffered  HoldEventType = "offered"  // Lease; only with claim: renew the lease. The next event is acquired or failed
 	HoldAcquired HoldEventType = "acquired" // Fence, Lease, TTLMS, ExpiresInMS
 	HoldHeld     HoldEventType = "held"     // ExpiresInMS; the lock was renewed, before half of the last ExpiresInMS is over. With Reason the renewal has failed, and the deadline stays
 	HoldLost     HoldEventType = "lost"     // Reason; the last event. Another client may have the lock already, or gets it when the connection ends
@@ -176,6 +182,11 @@ type LockOptions struct {
 	// lease from the same user. A v0.3.0 agent grants an ordinary lock instead. See
 	// Hold. Do always sets it.
 	Resumable bool
+	// Claim keeps this process from blocking the lock while it is stopped. After a wait, Hold then
+	// yields HoldOffered, and the caller must pass its Lease to Renew within a third of TTL. Agents up
+	// to v0.16.0 make no offer. Do and Acquire need none, because their leases expire unless this
+	// process renews them.
+	Claim bool
 	// AtMost limits how long the function of Do may run without calling [Extend]. After that the
 	// lock is lost: it is released when the function returns, and otherwise expires. Acquire and
 	// Hold refuse it. Default: no limit.

@@ -22,7 +22,7 @@ const waitingEventInterval = 15 * time.Second
 
 // hold acquires the lock called name for an HTTP client and holds it until ctx, the
 // context of the client's connection, is done. It calls send when the queue position
-// changes, when the lock is acquired, after every renewal with the new deadline, when
+// changes, when the lock is offered or acquired, after every renewal with the new deadline, when
 // the wait or a renewal fails for a new reason, and when the lock is lost.
 //
 // Calls of send do not overlap. send may block, and returns an error if the client does not
@@ -34,7 +34,9 @@ const waitingEventInterval = 15 * time.Second
 func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(api.HoldEvent) error) error {
 	began := time.Now()
 	q.streamed = true
+	hasWaited := false
 	emit := func(e api.HoldEvent) error {
+		hasWaited = hasWaited || e.Type == api.HoldWaiting
 		e.ElapsedMS = time.Since(began).Milliseconds()
 		return send(e)
 	}
@@ -44,6 +46,10 @@ func (t *Table) hold(ctx context.Context, name string, q lockRequest, send func(
 	}
 	defer t.inFlight.Done()
 	g, err := t.waitForGrant(ctx, u, name, q, emit)
+	needsClaim := hasWaited || time.Since(began) > slowGrant
+	if err == nil && q.claim && needsClaim {
+		err = t.offer(ctx, g, emit)
+	}
 	if err != nil {
 		return err
 	}

@@ -102,6 +102,7 @@ type liveLease struct {
 	outcome       *outcome
 
 	cancelWait atomic.Pointer[context.CancelFunc] // cancels the latest awaitRenewal
+	claimed    atomic.Pointer[chan struct{}]      // set while the lease is on offer; claim closes it
 }
 
 // endedLease records how a lease ended. A nil err means that its client released it.
@@ -386,6 +387,9 @@ func (t *Table) renewSince(ctx context.Context, name string, r api.LeaseRequest,
 		return api.Lease{}, lostProblem(name, lockclient.ErrReleased)
 	case l == nil:
 		return api.Lease{}, lostProblem(name, e.err)
+	}
+	if l.claim() && r.AtLeastMS == nil { // the agent renews the lock of a hold, so Redis need not be asked
+		return toAPILease(r.Lease, l.Lock, l.ttl, began), nil
 	}
 	if r.Wait && !resumed {
 		t.awaitRenewal(ctx, l)

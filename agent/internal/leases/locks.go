@@ -57,6 +57,9 @@ func (t *Table) AcquireLock(ctx context.Context, name string, r api.LockRequest)
 	if err != nil {
 		return api.Lease{}, err
 	}
+	if q.claim {
+		return api.Lease{}, badLockRequest("leave it out: a lease that you do not renew expires anyway", "claim applies only to …/hold")
+	}
 	if err := t.authorize(ctx, name); err != nil {
 		return api.Lease{}, err
 	}
