@@ -357,6 +357,12 @@ func (c *Client) explainDeadline(ctx context.Context, r *request, err error) err
 	if !errors.Is(ctx.Err(), context.DeadlineExceeded) || !errors.Is(err, cause) {
 		return err
 	}
+	if r.unreplicated != nil { // Redis has responded, and was waiting for its replicas
+		return &UnavailableError{
+			Addr: c.store.Addr, Cause: CauseTimeout, Err: fmt.Errorf("%w; %w", r.unreplicated, cause),
+			Fix: "check that the replicas are running and connected; `INFO replication` lists them",
+		}
+	}
 	_, _, w, failure := c.requests.nextStep(r)
 	silence := time.Since(r.began)
 	if !w.SentAt.IsZero() {

@@ -219,6 +219,11 @@ func TestStricterWaitReplicasStillApplies(t *testing.T) {
 		if _, err := c.Acquire(t.Context(), "second"); !errors.Is(err, lockclient.ErrNotReplicated) {
 			t.Errorf("Acquire with one of two replicas = %v, want ErrNotReplicated", err)
 		}
+		ctx, cancel := context.WithTimeout(t.Context(), 1500*time.Millisecond)
+		defer cancel()
+		if _, err := c.TryAcquire(ctx, "third"); !errors.Is(err, lockclient.ErrNotReplicated) || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("TryAcquire with a deadline during that wait = %v, want ErrNotReplicated and the deadline", err)
+		}
 	})
 }
 

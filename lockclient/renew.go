@@ -167,6 +167,7 @@ func (rn *renewer) replicate(ctx context.Context, l *Lock) error {
 		if n >= want {
 			return nil
 		}
+		l.req.unreplicated = fmt.Errorf("%w: %d of %d replicas confirmed the grant", ErrNotReplicated, n, want)
 		if !time.Now().Before(end) {
 			return fmt.Errorf("%w: %d of %d replicas confirmed within %v", ErrNotReplicated, n, want, timeout)
 		}

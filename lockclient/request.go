@@ -50,6 +50,7 @@ type request struct {
 	ticket       uint64 // sort key in the queue; restores the position on a retry
 	mayBeInRedis bool   // Redis may have queued or granted it, so a failure must remove it there
 	refusedGrant bool   // Redis has granted it, but Config.MajorityOf did not let that count
+	unreplicated error  // why Config.WaitReplicas has not let its grant count yet
 	lastRetryErr error  // last error passed to reportRetry
 
 	// Guarded by requestTable.mu.
