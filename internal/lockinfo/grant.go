@@ -19,40 +19,60 @@ var ErrGrantLost = errors.New("the lock was lost before it could be used")
 // must not act like a holder that has lost its lock.
 func GrantLost(loss error) error { return fmt.Errorf("%w: %s", ErrGrantLost, loss.Error()) }
 
+// ErrNotClaimed is an ErrGrantLost for which neither Redis nor the time to live is to blame.
+var ErrNotClaimed = GrantLost(errors.New("this process was stopped or slow, and did not claim it in time"))
+
 // requeueBackoff paces the requests that follow a lost grant.
 var requeueBackoff = retry.Backoff{First: 100 * time.Millisecond, Max: time.Second}
 
-// WaitPastLostGrants calls request with wait, which is negative for no limit. If request returns
-// ErrGrantLost, it calls onLoss, and then request again with the rest of wait.
-//
-// From then on it also repeats a request that fails because Redis is down, since a waiter that had
-// stayed in the queue would have outlasted that outage.
-func WaitPastLostGrants[T any](
-	ctx context.Context, wait time.Duration, onLoss func(error), request func(wait time.Duration) (T, error),
-) (T, error) {
+// maxLostGrants ends a wait in which no grant can be renewed in time. Fewer losses may be outages.
+const maxLostGrants = 3
+
+// A Wait is a wait for a lock that may take several requests.
+type Wait struct {
+	Limit   time.Duration // negative for none
+	TTL     time.Duration
+	OnRetry func(why error) // called for each lost grant, and when an outage begins
+
+	// Queued is true once a request has been in the lock's queue, or has been granted the lock.
+	// KeepWaiting notices a grant, but the request must set the field when it joins the queue.
+	Queued bool
+}
+
+// KeepWaiting calls request with the rest of w's time. It calls it again after a lost grant, and also after an
+// outage of Redis if w has been queued, since a waiter that had stayed in the queue would have outlasted it.
+func KeepWaiting[T any](ctx context.Context, w *Wait, request func(wait time.Duration) (T, error)) (T, error) {
 	began := time.Now()
-	left := wait
-	wasGranted := false
+	left := w.Limit
+	losses := 0
+	inOutage := false
 	for failures := 0; ; failures++ {
 		result, err := request(left)
 		lost := errors.Is(err, ErrGrantLost)
-		wasGranted = wasGranted || lost
-		interrupted := wasGranted && isOutage(err)
+		w.Queued = w.Queued || lost
+		interrupted := w.Queued && isOutage(err)
 		if !lost && !interrupted {
 			return result, err
 		}
+		if lost && !errors.Is(err, ErrNotClaimed) {
+			losses++
+		}
+		if losses == maxLostGrants {
+			return result, fmt.Errorf("%w; that has happened %d times, so raise the time to live, because %v seems too short for the way to Redis", err, losses, w.TTL)
+		}
 		pause := requeueBackoff.Jittered(failures)
-		if wait >= 0 && wait-time.Since(began) <= pause {
+		if w.Limit >= 0 && w.Limit-time.Since(began) <= pause {
 			return result, err
 		}
-		if lost {
-			onLoss(err)
+		if lost || !inOutage {
+			w.OnRetry(err)
 		}
+		inOutage = interrupted
 		if !retry.Sleep(ctx, pause) {
 			return result, context.Cause(ctx)
 		}
-		if wait >= 0 {
-			left = max(wait-time.Since(began), 0)
+		if w.Limit >= 0 {
+			left = max(w.Limit-time.Since(began), 0)
 		}
 	}
 }

@@ -26,15 +26,15 @@ func (t *Table) waitForGrant(ctx context.Context, u access.User, name string, q 
 	waitCtx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(t.stopped, func() { cancel(stoppingProblem()) })()
-	onLoss := func(loss error) {
+	onRetry := func(why error) {
 		if !q.streamed {
 			return
 		}
-		if err := emit(api.HoldEvent{Type: api.HoldWaiting, Reason: text.OneLine(loss)}); err != nil {
+		if err := emit(api.HoldEvent{Type: api.HoldWaiting, Reason: text.OneLine(why)}); err != nil {
 			cancel(err)
 		}
 	}
-	g, err := lockinfo.WaitPastLostGrants(waitCtx, q.wait, onLoss, func(wait time.Duration) (grant, error) {
+	g, err := lockinfo.KeepWaiting(waitCtx, &lockinfo.Wait{Limit: q.wait, TTL: q.ttl, OnRetry: onRetry}, func(wait time.Duration) (grant, error) {
 		rest := q
 		rest.wait = wait
 		rest.waited = q.wait - wait

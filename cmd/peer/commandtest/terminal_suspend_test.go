@@ -59,8 +59,8 @@ func (s *suspensionScene) release() {
 	}
 }
 
-// A waiter is suspended twice. Each time it leaves the queue, where the bystander behind it stays.
-// The bystander gets the lock during the second suspension, and the waiter gets it after fg.
+// A waiter is suspended, and its turn comes. The bystander behind it gets the lock, and the waiter gets it
+// after fg.
 func TestSuspendedWaiterBlocksNobody(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
@@ -84,7 +84,7 @@ func TestSuspendedWaiterBlocksNobody(t *testing.T) {
 			t.Parallel()
 			s := newSuspensionScene(t, c.lock, c.slots)
 			flags := strings.NewReplacer("AGENT", s.viaAgent, "REDIS", "--redis=redis://"+s.redis.Addr())
-			s.enter(flags.Replace(c.line) + ` demo -- sh -c 'echo "ran:$PEER_LOCK_NAME"'` + "\n")
+			s.enter(flags.Replace(c.line) + ` --ttl=3s demo -- sh -c 'echo "ran:$PEER_LOCK_NAME"'` + "\n")
 			waiter := s.awaitWaiters(1)[0].PID
 			args := []string{c.lock, "--", "true"}
 			if c.slots > 1 {
@@ -92,23 +92,14 @@ func TestSuspendedWaiterBlocksNobody(t *testing.T) {
 			}
 			bystander := peerLock(t, s.redis, args...).start()
 			s.awaitWaiters(2)
-			suspend := func() {
-				// This message follows the start of the guard, which a ^Z would stop between fork and exec.
-				// A shard has neither the message nor a guard in advance.
-				if name != "shard" {
-					s.expect("in line")
-				}
-				s.enter(keySuspend)
-				s.expect("Stopped")
-				testenv.Eventually(t, "the waiter has stopped", func() bool { return stateOf(waiter) == "T" })
-				if got := s.awaitWaiters(1)[0].PID; got != bystander.Process.Pid {
-					t.Fatalf("process %d is in the queue, want only the bystander, %d", got, bystander.Process.Pid)
-				}
+			// This message follows the start of the guard, which a ^Z would stop between fork and exec.
+			// A shard has neither the message nor a guard in advance.
+			if name != "shard" {
+				s.expect("in line")
 			}
-			suspend()
-			s.enter("fg\n")
-			s.awaitWaiters(2)
-			suspend()
+			s.enter(keySuspend)
+			s.expect("Stopped")
+			testenv.Eventually(t, "the waiter has stopped", func() bool { return stateOf(waiter) == "T" })
 			s.release()
 			if code := bystander.code(); code != 0 {
 				t.Errorf("the bystander exited with %d, want 0: %s", code, &bystander.errOut)
@@ -128,13 +119,16 @@ func TestWaiterResumedByBgIsNotStoppedByItsOwnMessage(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := newSuspensionScene(t, "demo", 1)
-	s.enter("stty tostop; peer lock " + s.viaAgent + " demo -- grep -q 'SigIgn:.0*$' /proc/self/status\n")
+	s.enter("stty tostop; peer lock " + s.viaAgent + " --ttl=3s demo -- grep -q 'SigIgn:.0*$' /proc/self/status\n")
 	s.expect("1st in line")
 	s.enter(keySuspend)
 	s.expect("Stopped")
-	s.awaitWaiters(0)
-	s.enter("bg; wait %1; echo code=$?\n")
-	s.expect("1st in line")
 	s.release()
+	testenv.Eventually(t, "the agent has given the lock up", func() bool {
+		lock := inspect(t, s.client, "demo")
+		return len(lock.Holders)+len(lock.Waiters) == 0
+	})
+	s.enter("bg; wait %1; echo code=$?\n")
+	s.expect("did not claim it")
 	s.expect("code=0")
 }

@@ -74,15 +74,14 @@ func (l *Locator) checkAgentPrefix(ctx context.Context) error {
 	if prefix == "" {
 		return nil
 	}
-	status, err := l.agentStatus(ctx, agentRequiredTimeout)
+	status, err := l.agentStatus(ctx, api.WithTimeout(agentRequiredTimeout)) // also over TCP, where the lock would be taken
 	if err == nil && strings.HasSuffix(status.Locks.Backend.Keyspace, "/"+prefix) {
 		return nil
 	}
-	mismatch := fmt.Errorf("%s: no agent here uses the prefix %q: unset PEER_REDIS_PREFIX, or pass --redis too", l.Out.Name, prefix)
 	if err != nil {
-		mismatch = fmt.Errorf("%w (%w)", mismatch, err)
+		return exit.WithCode(exit.Config, fmt.Errorf("%s: no agent here uses the prefix %q: start the agent, or pass --redis too (%w)", l.Out.Name, prefix, err))
 	}
-	return exit.WithCode(exit.Config, mismatch)
+	return exit.WithCode(exit.Config, fmt.Errorf("%s: no agent here uses the prefix %q: unset PEER_REDIS_PREFIX, or pass --redis too", l.Out.Name, prefix))
 }
 
 // hasExplicitRedis reports whether the user has chosen a Redis server, by flag or environment variable.
@@ -123,18 +122,18 @@ const (
 // keyspace. Any local user can listen at a TCP port, so TCP is used only if the user has chosen the
 // agent explicitly.
 func (l *Locator) AgentKeyspace(ctx context.Context, timeout time.Duration) (keyspace, name string) {
-	s, err := l.agentStatus(ctx, timeout)
+	opts := []api.Option{api.WithTimeout(timeout)}
+	if !l.HasExplicitAgent() {
+		opts = append(opts, api.WithDialer(dialUnixOnly))
+	}
+	s, err := l.agentStatus(ctx, opts...)
 	if err != nil {
 		return "", ""
 	}
 	return s.Locks.Backend.Keyspace, s.Node.Name
 }
 
-func (l *Locator) agentStatus(ctx context.Context, timeout time.Duration) (api.Status, error) {
-	opts := []api.Option{api.WithTimeout(timeout)}
-	if !l.HasExplicitAgent() {
-		opts = append(opts, api.WithDialer(dialUnixOnly))
-	}
+func (l *Locator) agentStatus(ctx context.Context, opts ...api.Option) (api.Status, error) {
 	c, err := l.Client(opts...)
 	if err != nil {
 		return api.Status{}, err

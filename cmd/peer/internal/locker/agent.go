@@ -123,26 +123,33 @@ func (a agentLocker) Close() error {
 // It is longer than the agent's own timeout for Redis.
 const agentReplyTimeout = 2900 * time.Millisecond
 
-// Acquire waits for the lock. It asks again after a lost grant, which agents up to v0.15.0 do not do.
+// Acquire waits for the lock. It asks again after a grant that it has lost or has not claimed, and through
+// any outage once it has been queued.
 func (a agentLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, error) {
-	return lockinfo.WaitPastLostGrants(ctx, r.maxWait(), o.Retrying, func(wait time.Duration) (Hold, error) {
+	w := r.newWait(o)
+	return lockinfo.KeepWaiting(ctx, w, func(wait time.Duration) (Hold, error) {
 		rest := r
 		rest.Wait = max(wait, 0)
-		return a.acquireAcrossRestart(ctx, rest, o)
+		return a.acquireAcrossRestart(ctx, rest, o, w)
 	})
 }
 
-// acquireAcrossRestart waits for the lock. An agent that becomes unreachable after it has answered may
-// be restarting, so it waits for the agent to return and then joins the queue again.
-func (a agentLocker) acquireAcrossRestart(ctx context.Context, r Request, o Observer) (Hold, error) {
+// acquireAcrossRestart makes one request of the wait w. An agent that becomes unreachable after it has
+// answered may be restarting, so it waits for the agent to return and then joins the queue again.
+func (a agentLocker) acquireAcrossRestart(ctx context.Context, r Request, o Observer, w *lockinfo.Wait) (Hold, error) {
 	deadline := time.Now().Add(r.Wait)
 	wait := r.Wait
-	for everAnswered := false; ; wait = max(time.Until(deadline), 0) {
+	everAnswered := w.Queued
+	for isFirst := true; ; isFirst = false {
+		if everAnswered {
+			r.SilentAgentLimit = 0
+		}
 		h, err := a.acquireOnce(ctx, r, o, wait)
 		if err == nil {
 			return h, nil
 		}
 		o.TieBroken()
+		w.Queued = w.Queued || h.wasQueued
 		var p *api.Problem
 		answered := h.gotWaitEvent || errors.As(err, &p)
 		everAnswered = everAnswered || answered
@@ -150,7 +157,7 @@ func (a agentLocker) acquireAcrossRestart(ctx context.Context, r Request, o Obse
 		if !everAnswered || !AgentGone(err) || outOfTime {
 			return nil, convertError(r, h, err)
 		}
-		if answered {
+		if answered || isFirst {
 			o.AgentEnded(h.client.Addr(), err)
 		}
 		select {
@@ -158,6 +165,7 @@ func (a agentLocker) acquireAcrossRestart(ctx context.Context, r Request, o Obse
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		}
+		wait = max(time.Until(deadline), 0)
 	}
 }
 
@@ -186,22 +194,30 @@ func (a agentLocker) acquireOnce(ctx context.Context, r Request, o Observer, wai
 	if err != nil {
 		return h, err
 	}
-	options := api.LockOptions{TTL: r.TTL, Wait: wait, Command: r.Command, Slots: r.Slots, Shared: r.Shared, Resumable: true}
+	options := api.LockOptions{TTL: r.TTL, Wait: wait, Command: r.Command, Slots: r.Slots, Shared: r.Shared, Resumable: true, Claim: true}
 	var stream context.Context // lasts while the lock is held, whereas ctx ends with the wait
 	stream, h.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	if !r.WaitForever {
 		options.Wait = cmp.Or(wait, -1)
 		timeout := time.AfterFunc(wait+agentReplyTimeout, func() {
-			h.cancel(&api.UnreachableError{Addr: h.client.Addr(), Err: fmt.Errorf("no answer within %v", wait+agentReplyTimeout)})
+			h.cancel(&api.UnreachableError{Addr: h.client.Addr(), Err: fmt.Errorf("%w within %v", ErrAgentSilent, wait+agentReplyTimeout)})
 		})
 		defer timeout.Stop()
 	}
+	silence := &silenceWatch{locker: a, observer: o, limit: r.SilentAgentLimit}
+	waitCtx, endWait := context.WithCancelCause(ctx)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	defer endWait(nil)
+	watching.Go(func() { endWait(silence.run(waitCtx)) })
 	result := make(chan error, 1)
-	go h.readEvents(stream, options, result, func(e api.HoldEvent) { h.onWaitEvent(e, o) })
+	go h.readEvents(stream, options, result, func(e api.HoldEvent) {
+		silence.heard(func() { h.onWaitEvent(e, o) })
+	})
 	select {
 	case err = <-result:
-	case <-ctx.Done():
-		err = context.Cause(ctx)
+	case <-waitCtx.Done():
+		err = context.Cause(waitCtx)
 	}
 	if err != nil {
 		h.cancel(err)
@@ -214,6 +230,7 @@ func (a agentLocker) acquireOnce(ctx context.Context, r Request, o Observer, wai
 func (h *agentHold) onWaitEvent(e api.HoldEvent, o Observer) {
 	changed := e.Reason != h.waitReason
 	h.gotWaitEvent = true
+	h.wasQueued = h.wasQueued || e.Position > 0
 	h.position = e.Position
 	h.waitReason = e.Reason
 	if changed {
@@ -255,6 +272,8 @@ func convertError(r Request, h *agentHold, err error) error {
 			held.Cause = errWaitTimeout
 		}
 		return held
+	case p != nil && p.Kind() == api.KindLockLost && h.wasOffered:
+		return lockinfo.ErrNotClaimed
 	case p != nil && p.Kind() == api.KindLockLost: // from an agent up to v0.15.0
 		return lockinfo.GrantLost(errors.New(p.Detail))
 	case p != nil && p.Kind() == api.KindBadRequest && legacy.IsUnknownLockMode(p.Detail):

@@ -14,10 +14,9 @@ const agentDialTimeout = 2 * time.Second
 
 type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// A leaseDialer dials the agent for the requests of one lock lease. If its first connection used
-// the Unix socket, it refuses all other networks. This keeps the API client from falling back to
-// TCP while the agent restarts. TCP is unsafe then: the new agent could not identify the user, and
-// any user can listen on the port of a stopped agent.
+// A leaseDialer dials the agent for the requests of one lock lease. It keeps to the network of its first
+// connection, because the agent takes a caller on the Unix socket and one on TCP for different users. Falling
+// back to TCP while the agent restarts would also be unsafe: any user can listen on the port of a stopped agent.
 type leaseDialer struct {
 	connect dialFunc
 
@@ -29,7 +28,7 @@ func (d *leaseDialer) dial(ctx context.Context, network, addr string) (net.Conn,
 	d.mu.Lock()
 	first := d.firstNetwork
 	d.mu.Unlock()
-	if first == "unix" && network != first {
+	if first != "" && network != first {
 		return nil, fmt.Errorf("the agent's socket: %w", fs.ErrNotExist)
 	}
 	conn, err := d.connect(ctx, network, addr)

@@ -54,9 +54,11 @@ type agentHold struct {
 	lost   chan struct{} // closed when the lock is lost
 	ended  chan struct{} // closed when the goroutine ends
 
-	// These fields come from the last event of the wait. Other goroutines may read them only after
+	// These fields come from the events of the wait. Other goroutines may read them only after
 	// ended is closed.
 	gotWaitEvent bool
+	wasQueued    bool
+	wasOffered   bool
 	position     int
 	waitReason   string
 
@@ -92,6 +94,8 @@ func (h *agentHold) readEvents(ctx context.Context, o api.LockOptions, result ch
 			return
 		case e.Type == api.HoldWaiting:
 			onWait(e)
+		case e.Type == api.HoldOffered:
+			h.claim(ctx, e.Lease)
 		case e.Type == api.HoldLost:
 			h.markLost(errors.New(e.Reason))
 			<-ctx.Done() // keep the connection: a stopping agent releases the lock once it closes
@@ -106,6 +110,15 @@ func (h *agentHold) readEvents(ctx context.Context, o api.LockOptions, result ch
 			}
 		}
 	}
+}
+
+// claim accepts an offer by renewing its lease. It ignores the response, because the next event has the result.
+func (h *agentHold) claim(ctx context.Context, leaseID string) {
+	h.wasOffered = true
+	h.mu.Lock()
+	h.leaseID = leaseID // first, or the dialer would take the renewal's connection for that of the hold
+	h.mu.Unlock()
+	_, _ = h.client.Renew(ctx, h.apiLease())
 }
 
 // extend records a grant or a renewal of the lease, or the error of a failed renewal.

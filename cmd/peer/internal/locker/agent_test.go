@@ -34,13 +34,15 @@ const (
 	lineExit     = ""
 )
 
-// A scriptedAgent responds to each hold request with its next script, and hangs on all other
+// A scriptedAgent responds to each hold request with its next script, and hangs on most other
 // requests.
 type scriptedAgent struct {
 	Connector
 	scripts   [][]string
 	holds     atomic.Int32
 	openHolds atomic.Int32
+	claims    atomic.Int32
+	isLive    bool // it responds to /livez
 
 	redisDownFor time.Duration // if set, reads fail and a release succeeds after this time
 	readOnly     bool          // reads succeed in spite of redisDownFor
@@ -74,7 +76,15 @@ func (a *scriptedAgent) serve(conn net.Conn) {
 			time.Sleep(time.Millisecond)
 		}
 	}
+	isClaim := err == nil && strings.HasSuffix(r.URL.Path, "/renew")
+	isProbe := err == nil && r.URL.Path == "/livez"
+	if isClaim {
+		a.claims.Add(1)
+	}
 	switch {
+	case isClaim, isProbe && a.isLive:
+		fmt.Fprint(conn, "HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{}")
+		return
 	case err != nil, a.redisDownFor == 0, strings.HasSuffix(r.URL.Path, "/hold"):
 	case r.Method == http.MethodDelete:
 		time.Sleep(a.redisDownFor)
@@ -135,7 +145,7 @@ func TestAcquireThroughTheAgentHandlesQueuesRestartsAndHangs(t *testing.T) {
 	}{
 		"free":           {[][]string{{lineAcquired}}, true, 0, ""},
 		"no agent":       {nil, false, 0, ""},
-		"a hung agent":   {[][]string{{}}, false, 10*time.Second + agentReplyTimeout, ""},
+		"a hung agent":   {[][]string{{}}, false, 10*time.Second + agentReplyTimeout, "agent ended;"},
 		"after its turn": {[][]string{{lineWaiting, lineAcquired}}, true, time.Millisecond, "position 3;"},
 		"over a restart": {[][]string{{lineWaiting, lineExit}, {lineAcquired}}, true, time.Millisecond + AgentRetryInterval, "position 3;agent ended;"},
 	} {

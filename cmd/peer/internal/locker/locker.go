@@ -28,14 +28,18 @@ type Request struct {
 	Shared      bool   // the lock allows any number of holders
 	Command     string // shown as the holder of the lock
 	Node        string // the member's name, shown in the lock's queue; empty for the default
+
+	// SilentAgentLimit is how long to wait for an agent that has hung before it responded; 0 for no limit.
+	SilentAgentLimit time.Duration
 }
 
-// maxWait returns how long r may wait, or lockinfo.WaitForever.
-func (r Request) maxWait() time.Duration {
+// newWait returns the wait that r asks for.
+func (r Request) newWait(o Observer) *lockinfo.Wait {
+	w := &lockinfo.Wait{Limit: r.Wait, TTL: r.TTL, OnRetry: o.Retrying}
 	if r.WaitForever {
-		return lockinfo.WaitForever
+		w.Limit = lockinfo.WaitForever
 	}
-	return r.Wait
+	return w
 }
 
 // A Locker acquires locks, directly in Redis or through the agent of this host.
@@ -69,7 +73,8 @@ type Observer interface {
 	TieBroken()
 	// Retrying reports why the lock cannot be granted now, or nil if it can again.
 	Retrying(why error)
-	// AgentEnded reports that the wait goes on when the agent at addr returns.
+	// AgentEnded reports that the wait continues when the agent at addr returns. why is ErrAgentSilent if
+	// the agent has hung instead of ending.
 	AgentEnded(addr string, why error)
 }
 
@@ -113,6 +118,9 @@ type Connector interface {
 // ErrAgentAway is the RenewErr of a lock that is waiting for the agent to restart.
 var ErrAgentAway = errors.New(api.ReasonNoAgent)
 
+// ErrAgentSilent means that the agent accepts connections, but does not respond.
+var ErrAgentSilent = errors.New("no answer")
+
 // AgentRetryInterval is the pause between two attempts to reach an agent that has gone.
 const AgentRetryInterval = 250 * time.Millisecond
 
@@ -126,13 +134,17 @@ func AgentGone(err error) bool {
 
 // A NoAgentError means that there is no way to Redis: neither settings nor an agent.
 type NoAgentError struct {
-	Addr string
-	Err  error
+	Addr      string
+	Err       error
+	HasWaited bool // the request has already waited for Request.SilentAgentLimit
 }
 
 func (e *NoAgentError) Error() string {
 	if neterr.DeniedSocket(e.Err) {
 		return (&api.UnreachableError{Addr: e.Addr, Err: e.Err}).Error()
+	}
+	if errors.Is(e.Err, ErrAgentSilent) {
+		return "the agent at " + e.Addr + " does not respond (" + e.Err.Error() + "): check its log and restart it, or pass --redis URL"
 	}
 	return "no Redis is configured for this user, and no agent answers at " + e.Addr + " to hold the lock (" + e.Err.Error() +
 		"): start an agent, or set --redis URL, PEER_REDIS_URL, or redis.url in /etc/peer/peer.yaml"

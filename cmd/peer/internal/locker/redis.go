@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/internal/elector"
 	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/rideout"
 	"github.com/peerhq/peer/internal/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -56,9 +57,12 @@ func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 	if r.Node != "" {
 		opts = append(opts, lockclient.WithNode(r.Node))
 	}
-	return lockinfo.WaitPastLostGrants(ctx, r.maxWait(), o.Retrying, func(wait time.Duration) (Hold, error) {
+	// With this mark, a wait that ends during an outage reports the outage, as it does in the agent. Its time
+	// of 0 allows no retries.
+	marked := rideout.AllowFor(ctx, 0)
+	return lockinfo.KeepWaiting(ctx, r.newWait(o), func(wait time.Duration) (Hold, error) {
 		began := time.Now()
-		lock, err := lockinfo.AcquireWithin(ctx, l.client, r.Name, wait, redisReplyTimeout, errWaitTimeout, opts)
+		lock, err := lockinfo.AcquireWithin(marked, l.client, r.Name, wait, redisReplyTimeout, errWaitTimeout, opts)
 		if err != nil {
 			return nil, l.explain(err)
 		}

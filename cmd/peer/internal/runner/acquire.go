@@ -42,7 +42,7 @@ func (a *Attempt) Acquire(ctx context.Context, sigs <-chan os.Signal) (locker.Ho
 		case <-ctx.Done():
 			interrupted = a.spec.acquireError(a.request.Name, context.Cause(ctx))
 		case s := <-sigs:
-			if isTerminating(s) {
+			if handleIdleSignal(s) {
 				interrupted = exit.BySignal(s)
 			}
 		}
@@ -76,38 +76,38 @@ func (a *Attempt) acquireOnce(ctx context.Context, o locker.Observer) (locker.Ho
 	return a.storeMinHold(ctx, held)
 }
 
-// waitInQueue waits for the lock. It leaves the queue while this process is suspended, and then joins
-// it again at the end. That time counts towards --wait. If none is left, it takes only a free lock.
+// waitInQueue waits for the lock. If this process was stopped when --wait ended, its timers all fire at once
+// when it continues, and the error says nothing about the present. It then takes the lock if that is free.
 func (a *Attempt) waitInQueue(ctx context.Context, o locker.Observer) (locker.Hold, error) {
 	request := a.request
-	deadline := time.Now().Add(request.Wait)
-	for first := true; ; first = false {
-		wait, err := a.waits.enter(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if !first {
-			request.Wait = max(time.Until(deadline), 0)
-		}
-		held, err := a.locks.Acquire(wait, request, o)
-		if !errors.Is(context.Cause(wait), errSuspending) {
-			a.waits.leave(wait)
-			return held, err
-		}
-		a.withdraw(ctx, held, err)
-		a.waits.leave(wait)
+	request.SilentAgentLimit = a.spec.ConnectWait
+	if request.Wait == 0 {
+		return a.locks.Acquire(ctx, request, o)
 	}
+	wasStopped := watchForStopAt(time.Now().Add(request.Wait))
+	held, err := a.locks.Acquire(ctx, request, o)
+	// The sleep lets the failed request be withdrawn, so that it is not taken for a holder.
+	if wasStopped() && err != nil && retry.Sleep(ctx, connectBackoff.First) {
+		request.Wait = 0
+		return a.locks.Acquire(ctx, request, o)
+	}
+	return held, err
 }
 
-// withdraw undoes a cancelled request, whose result was held and err.
-func (a *Attempt) withdraw(ctx context.Context, held locker.Hold, err error) {
-	var direct interface{ AwaitWithdrawal(context.Context) } // a lock client withdraws in the background
-	if err == nil {                                          // the lock was granted at the same time
-		_ = a.locks.Release(held)
-	} else if errors.As(err, &direct) {
-		direct.AwaitWithdrawal(ctx)
+// maxTimerDelay is the delay of a timer beyond which this process must have been stopped, or starved of CPU time.
+const maxTimerDelay = 100 * time.Millisecond
+
+// watchForStopAt returns a function that reports whether this process was stopped at the time t. It must be
+// called exactly once.
+func watchForStopAt(t time.Time) (wasStopped func() bool) {
+	delay := make(chan time.Duration, 1)
+	timer := time.AfterFunc(time.Until(t), func() { delay <- time.Since(t) })
+	return func() bool {
+		if timer.Stop() {
+			return time.Since(t) > maxTimerDelay
+		}
+		return <-delay > maxTimerDelay
 	}
-	a.guards.Close() // a guard that was started in advance is tied to that request
 }
 
 // storeMinHold stores the minimum hold time (--at-least) of held in Redis. If that fails, or ctx

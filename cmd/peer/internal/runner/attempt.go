@@ -32,7 +32,6 @@ type Attempt struct {
 	request locker.Request // that of spec, for the lock and the member of this attempt
 	role    role
 	locks   locker.Locker // not used if COMMAND runs without a lock
-	waits   *waitGate
 	guards  guardStarter
 	systemd *sdnotify.Unit // nil unless `peer elect` runs under systemd
 	streams streams
@@ -57,7 +56,6 @@ type attemptOptions struct {
 	systemd    *sdnotify.Unit
 	streams    streams
 	guards     guardStarter // default: real processes
-	waits      *waitGate    // default: one that never closes
 }
 
 func newAttempt(spec *Spec, locks locker.Locker, o attemptOptions) *Attempt {
@@ -67,10 +65,7 @@ func newAttempt(spec *Spec, locks locker.Locker, o attemptOptions) *Attempt {
 	if o.guards == nil {
 		o.guards = new(guardProcesses)
 	}
-	if o.waits == nil {
-		o.waits = new(waitGate)
-	}
-	return &Attempt{spec: spec, request: request, role: o.role, locks: locks, waits: o.waits, guards: o.guards, systemd: o.systemd, streams: o.streams}
+	return &Attempt{spec: spec, request: request, role: o.role, locks: locks, guards: o.guards, systemd: o.systemd, streams: o.streams}
 }
 
 // flushOutput waits until the prefixed output of COMMAND is written.

@@ -3,12 +3,12 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -63,14 +63,20 @@ func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error)
 		lastFailure = time.Now()
 		pause := min(connectBackoff.Jittered(failures), time.Until(giveUpAt))
 		refusal, isHeld := errors.AsType[*lockclient.HeldError](err)
+		noAgent, _ := errors.AsType[*locker.NoAgentError](err)
 		switch {
-		case errors.Is(err, errLate):
+		case errors.Is(err, errLate), noAgent != nil && noAgent.HasWaited:
 			return nil, err
-		case isHeld && a.spec.Wait == 0:
-			if !doubt.asksAgain(refusal.Holder, pause > 0) {
-				return nil, cmp.Or(doubt.unstored, err)
-			}
+		case isHeld && a.spec.Wait == 0 && doubt.asksAgain(refusal.Holder, pause > 0):
 			pause = abandonedGrantWait
+		case isHeld && a.spec.Wait == 0 && doubt.unstored != nil:
+			return nil, doubt.unstored
+		case isHeld:
+			wasInterrupted := failures > 0 || quiet.agentHasEnded.Load()
+			if wasInterrupted && a.isOwnAbandonedGrant(ctx, refusal.Holder) {
+				return nil, errAbandonedGrant
+			}
+			return nil, err
 		case a.isUnavailable(err) && pause > 0:
 			doubt.recordFailure(err)
 			if lockinfo.IsPause(err) && a.spec.Wait == 0 && quiet.delay == 0 {
@@ -81,6 +87,22 @@ func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error)
 		}
 		if !retry.Sleep(ctx, pause) {
 			return nil, context.Cause(ctx)
+		}
+	}
+}
+
+// retryWhileAgentIsDown repeats call while the agent is unreachable or not ready, and keepsWaiting returns
+// true. A terminating signal ends the wait.
+func retryWhileAgentIsDown[T any](sigs *Signals, call func() (T, error), keepsWaiting func(why error) bool) (T, error) {
+	for {
+		result, err := call()
+		problem, answered := errors.AsType[*api.Problem](err)
+		isDown := locker.AgentGone(err) || answered && agentMayRecover(problem)
+		if !isDown || !keepsWaiting(err) {
+			return result, err
+		}
+		if s := sleepUnlessSignaled(sigs.exceptReloads, locker.AgentRetryInterval); s != 0 {
+			return result, exit.BySignal(s)
 		}
 	}
 }
@@ -164,7 +186,8 @@ type quietObserver struct {
 	mu      sync.Mutex
 	pending *time.Timer // shows the current outage; nil if there is none
 
-	pauseShown sync.Once
+	pauseShown    sync.Once
+	agentHasEnded atomic.Bool
 }
 
 // showPause explains the pause of a new primary, once. A request that does not wait for the lock
@@ -184,6 +207,7 @@ func (o *quietObserver) Retrying(why error) {
 }
 
 func (o *quietObserver) AgentEnded(addr string, why error) {
+	o.agentHasEnded.Store(true)
 	o.showLater(func() { o.waitObserver.AgentEnded(addr, why) })
 }
 

@@ -5,6 +5,7 @@ package runner
 import (
 	"context"
 	"errors"
+	"io"
 	"os"
 	"strings"
 	"testing"
@@ -167,4 +168,50 @@ type lineChannel chan string
 func (c lineChannel) Write(b []byte) (int, error) {
 	c <- strings.TrimSpace(string(b))
 	return len(b), nil
+}
+
+// A historyLocker is a scriptedLocker with these recorded runs.
+type historyLocker struct {
+	scriptedLocker
+	runs []api.Run
+}
+
+func (l historyLocker) Runs(context.Context, string) ([]api.Run, error) { return l.runs, nil }
+
+// The agent has restarted during the job's request, and the lock is then held under this process's ID.
+func TestJobDoesNotTakeItsOwnAbandonedGrantForARun(t *testing.T) {
+	since := time.Unix(1000, 0)
+	own := lockclient.Holder{Node: "a", PID: os.Getpid(), Since: since}
+	for name, tt := range map[string]struct {
+		holder      lockclient.Holder
+		runs        []api.Run
+		noOutage    bool
+		wantFailure bool
+	}{
+		"no run has begun":                     {holder: own, wantFailure: true},
+		"the last run is older":                {holder: own, runs: []api.Run{{Node: "a", Started: since.Add(-time.Hour)}}, wantFailure: true},
+		"a container with the same ID runs it": {holder: own, runs: []api.Run{{Node: "a", Started: since}}},
+		"another process holds the lock":       {holder: lockclient.Holder{Node: "a", PID: os.Getpid() + 1}},
+		"no request was interrupted":           {holder: own, noOutage: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				answer := func(elapsed time.Duration, _ locker.Observer) error {
+					if elapsed == 0 && !tt.noOutage {
+						return &locker.NoAgentError{Err: io.EOF}
+					}
+					return &lockclient.HeldError{Holder: tt.holder}
+				}
+				spec := &Spec{ConnectWait: time.Minute, Out: &output.Printer{Stderr: io.Discard}}
+				_, err := NewAttempt(spec, historyLocker{scriptedLocker{began: time.Now(), answer: answer}, tt.runs}).Acquire(t.Context(), nil)
+				want := exit.OK
+				if tt.wantFailure {
+					want = exit.Unavailable
+				}
+				if code, _ := exit.CodeOf(err); code != want {
+					t.Errorf("Acquire = %v with status %d, want %d", err, code, want)
+				}
+			})
+		})
+	}
 }

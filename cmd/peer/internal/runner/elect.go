@@ -48,7 +48,7 @@ func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectO
 		return err
 	}
 	defer retry.WaitAtMost(leaveQueueTimeout, lockers.Close)
-	locks := electionLocker{spec: spec, lockers: lockers, role: roleLeader, prefixer: prefixer, systemd: systemd, waits: &sigs.suspender.waits}
+	locks := electionLocker{spec: spec, lockers: lockers, role: roleLeader, prefixer: prefixer, systemd: systemd}
 	if o.Shards > 0 {
 		locks.role = roleShard
 		if locks.stdin, err = os.Open(os.DevNull); err != nil { // shards cannot share a standard input
@@ -104,7 +104,7 @@ func awaitOutput(p *prefixer, sigs *Signals) {
 		case <-written:
 			return
 		case s := <-sigs.exceptReloads:
-			if isTerminating(s) {
+			if handleIdleSignal(s) {
 				return
 			}
 		}
@@ -124,29 +124,22 @@ func campaign(
 	})
 }
 
-// awaitAgent repeats call while it fails because the agent is down or not ready. purpose tells the
-// user what the agent is needed for.
+// awaitAgent is retryWhileAgentIsDown for a candidate, which waits without a limit and says so. purpose says what
+// the agent is needed for.
 func awaitAgent[T any](sigs *Signals, notes candidateNotes, purpose string, call func() (*T, error)) (*T, error) {
 	lastReason := ""
-	for {
-		result, err := call()
-		problem, answered := errors.AsType[*api.Problem](err)
-		notReady := answered && agentMayRecover(problem)
-		if !notReady && !locker.AgentGone(err) {
-			if lastReason != "" {
-				notes.systemd.SetBlocked(nil)
-			}
-			return result, err
+	result, err := retryWhileAgentIsDown(sigs, call, func(why error) bool {
+		if lastReason != why.Error() {
+			lastReason = why.Error()
+			notes.out.Note("waiting for the agent, which %s: %v", purpose, why)
+			notes.systemd.SetBlocked(fmt.Errorf("waiting for the agent: %w", why))
 		}
-		if lastReason != err.Error() {
-			lastReason = err.Error()
-			notes.out.Note("waiting for the agent, which %s: %v", purpose, err)
-			notes.systemd.SetBlocked(fmt.Errorf("waiting for the agent: %w", err))
-		}
-		if s := sleepUnlessSignaled(sigs.exceptReloads, locker.AgentRetryInterval); s != 0 {
-			return nil, exit.BySignal(s)
-		}
+		return true
+	})
+	if lastReason != "" {
+		notes.systemd.SetBlocked(nil)
 	}
+	return result, err
 }
 
 // candidateNotes shows the messages of a candidate to the user and to systemd.

@@ -133,14 +133,12 @@ func (c *commandRunner) run(ctx context.Context, term elector.Term) elector.Resu
 }
 
 func (c *commandRunner) runLeader(ctx context.Context, lock *electedLock, term elector.Term) elector.Result {
-	ctl, ended := c.sigs.ForegroundControl()
-	ctl = c.withCallbacks(ctl)
+	ctl := c.withCallbacks(c.sigs.ForegroundControl())
 	signals, stop := c.subscribe()
 	ctl.Signals = signals
 	ctl.OnRunning = term.OnStarted
 	c.spec.Out.Note("elected %s, fence %d: %s runs here", output.Cell(lock.Name()), lock.Fence(), output.Cell(c.spec.Command))
 	err := lock.attempt.Run(ctx, lock.Hold, ctl)
-	ended()
 	stop()
 
 	exitSignal := c.sigs.ExitSignal(err)

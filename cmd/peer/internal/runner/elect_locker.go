@@ -24,13 +24,12 @@ type electionLocker struct {
 	stdin    *os.File       // nil if COMMAND inherits it
 	prefixer *prefixer      // nil without --prefix-output
 	systemd  *sdnotify.Unit // nil without systemd
-	waits    *waitGate
 }
 
 func (l electionLocker) Acquire(ctx context.Context, name, node string) (elector.Lock, error) {
 	locks := l.lockers.Get()
 	a := newAttempt(l.spec, locks, attemptOptions{
-		lock: name, node: node, role: l.role, systemd: l.systemd, waits: l.waits,
+		lock: name, node: node, role: l.role, systemd: l.systemd,
 		streams: streams{stdin: l.stdin, prefixed: l.prefixer.newOutput(name)},
 	})
 	held, err := a.Acquire(ctx, nil)

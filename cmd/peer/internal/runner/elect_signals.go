@@ -36,7 +36,7 @@ func superviseCandidate(ctx context.Context, candidate *elector.Candidate, comma
 				// Take COMMAND out of load balancing before it gets the signal.
 				candidate.WithdrawInstances()
 			}
-			if !commands.forward(s) && isTerminating(s) {
+			if !commands.forward(s) && handleIdleSignal(s) {
 				candidate.Stop(exit.BySignal(s))
 			}
 		}

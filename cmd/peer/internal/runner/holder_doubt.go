@@ -3,8 +3,13 @@
 package runner
 
 import (
+	"context"
 	"errors"
+	"os"
+	"slices"
 
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -44,4 +49,19 @@ func (d *holderDoubt) asksAgain(holder lockclient.Holder, hasTime bool) bool {
 	d.afterOutage = false
 	d.lastSeen = holder
 	return again
+}
+
+var errAbandonedGrant = lockinfo.GrantLost(errors.New("it was granted to a request that an outage had interrupted, and stays taken until it expires"))
+
+// isOwnAbandonedGrant reports whether holder is an earlier request of this process, as when Redis grants the lock
+// to an agent that has ended. Process IDs repeat across hosts and containers, so a holder whose run is in the
+// history is believed. Without a history, a look-alike makes this command fail, which is safer than skipping.
+func (a *Attempt) isOwnAbandonedGrant(ctx context.Context, holder lockclient.Holder) bool {
+	if holder.PID != os.Getpid() || holder.Finished {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
+	defer cancel()
+	runs, _ := a.locks.Runs(ctx, a.request.Name)
+	return !slices.ContainsFunc(runs, func(run api.Run) bool { return run.Node == holder.Node && !run.Started.Before(holder.Since) })
 }

@@ -6,7 +6,9 @@ import (
 	"context"
 	"os/signal"
 	"runtime"
+	"time"
 
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/retry"
@@ -17,14 +19,19 @@ func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 	sigs := CatchSignals()
 	defer signal.Stop(sigs.raw)
 	spec.unignoreStopSignal()
-	locks, err := openLocker(ctx, connector, spec)
+	giveUpAt := time.Now().Add(spec.ConnectWait)
+	open := func() (locker.Locker, error) { return openLocker(ctx, connector, spec) } // it may have to ask the agent
+	locks, err := retryWhileAgentIsDown(sigs, open, func(error) bool { return time.Now().Before(giveUpAt) })
+	if spec.ConnectWait > 0 && locker.AgentGone(err) {
+		return exit.WithCode(exit.Unavailable, err)
+	}
 	if err != nil {
 		return err
 	}
 	timeout := locker.CloseTimeout
 	defer func() { retry.WaitAtMost(timeout, func() { _ = locks.Close() }) }()
 
-	attempt := newAttempt(spec, locks, attemptOptions{waits: &sigs.suspender.waits})
+	attempt := NewAttempt(spec, locks)
 	defer attempt.Close()
 	held, err := attempt.Acquire(ctx, sigs.exceptReloads)
 	if err != nil {
@@ -34,8 +41,7 @@ func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 	if err := attempt.checkWatched(ctx, held); err != nil {
 		spec.Out.Note("warning: %s will run, but --expect cannot watch it: %v", output.Cell(spec.Name), err)
 	}
-	ctl, _ := sigs.ForegroundControl()
-	return attempt.Run(ctx, held, ctl)
+	return attempt.Run(ctx, held, sigs.ForegroundControl())
 }
 
 // openLocker returns a Locker for the locks of spec.

@@ -59,7 +59,11 @@ func (p progress) Retrying(why error) { p.showRetry("get", why) }
 
 // AgentEnded prints that the wait is interrupted.
 func (p progress) AgentEnded(addr string, why error) {
-	p.spec.Out.Note("the agent at %s has ended: waiting for it to restart", addr)
+	if errors.Is(why, locker.ErrAgentSilent) {
+		p.spec.Out.Note("the agent at %s does not respond: waiting for it; if this lasts, check its log and restart it", addr)
+	} else {
+		p.spec.Out.Note("the agent at %s has ended: waiting for it to restart", addr)
+	}
 	p.systemd.SetBlocked(fmt.Errorf("waiting for the agent: %w", why))
 }
 

@@ -28,7 +28,6 @@ type Signals struct {
 	raw           chan os.Signal // filled by package signal
 	exceptReloads chan os.Signal // the signals from raw, except each SIGHUP that is sent on reloads
 	reloads       chan struct{}  // gets each SIGHUP that --on-hup turns into a reload
-	suspender     *suspender
 
 	mu          sync.Mutex
 	terminating syscall.Signal // the last SIGINT or SIGTERM
@@ -41,8 +40,10 @@ func CatchSignals() *Signals { return catchSignals("") }
 
 func catchSignals(onHUP HUPAction) *Signals {
 	s := &Signals{exceptReloads: make(chan os.Signal, 16), raw: make(chan os.Signal, 16), reloads: make(chan struct{}, 1)}
-	s.suspender = startSuspender()
 	guard.Catch(s.raw, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
+	// Under `stty tostop`, a message from the background must stop neither a waiter nor a holder. COMMAND does
+	// not inherit this, because its guard catches the signal.
+	signal.Ignore(syscall.SIGTTOU)
 	guard.Catch(make(chan os.Signal, 1), syscall.SIGPIPE) // continue if the reader of stderr is gone
 	if onHUP != "" {
 		signal.Notify(s.raw, syscall.SIGHUP) // catch SIGHUP even if nohup has set it to be ignored
@@ -106,12 +107,9 @@ func (s *Signals) lastTerminating() syscall.Signal {
 // ForegroundControl returns the Control for the only COMMAND of this process, which is about to
 // start. It catches the signals that a terminal sends to its foreground process group. This process
 // belongs to that group until COMMAND starts or, if it is part of a pipeline, for the whole run.
-// A process that continues after the run must call ended.
-func (s *Signals) ForegroundControl() (ctl Control, ended func()) {
-	guard.Catch(s.raw, syscall.SIGWINCH)
-	s.suspender.forwardTo(s.raw)
-	ctl = Control{Signals: s.exceptReloads, Suspend: suspendJob, Interrupt: s.interruptGroup}
-	return ctl, func() { s.suspender.forwardTo(nil) }
+func (s *Signals) ForegroundControl() Control {
+	guard.Catch(s.raw, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH)
+	return Control{Signals: s.exceptReloads, Suspend: suspendJob, Interrupt: s.interruptGroup}
 }
 
 // interruptGroup sends SIGINT to the rest of this process group, such as a calling script, as the
@@ -129,6 +127,16 @@ func isTerminating(s os.Signal) bool {
 	return slices.Contains([]os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}, s)
 }
 
+// handleIdleSignal handles a signal that is not passed on to a COMMAND, and reports whether s asks
+// this process to exit. On ^Z it suspends the process group: once a COMMAND has run, this process
+// catches SIGTSTP, so the kernel no longer suspends it.
+func handleIdleSignal(s os.Signal) bool {
+	if s == syscall.SIGTSTP && hasShell() {
+		_ = syscall.Kill(0, syscall.SIGSTOP)
+	}
+	return isTerminating(s)
+}
+
 // sleepUnlessSignaled sleeps for d and returns 0, or returns early with a terminating signal. It
 // ignores other signals.
 func sleepUnlessSignaled(sigs <-chan os.Signal, d time.Duration) syscall.Signal {
@@ -137,7 +145,7 @@ func sleepUnlessSignaled(sigs <-chan os.Signal, d time.Duration) syscall.Signal 
 	for {
 		select {
 		case s := <-sigs:
-			if isTerminating(s) {
+			if handleIdleSignal(s) {
 				return s.(syscall.Signal)
 			}
 		case <-t.C:

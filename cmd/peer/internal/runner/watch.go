@@ -61,7 +61,7 @@ func (w *watcher) run(ctx context.Context) error {
 		case err := <-w.triggers.failed:
 			return err
 		case s := <-w.sigs.exceptReloads:
-			if isTerminating(s) {
+			if handleIdleSignal(s) {
 				return exit.BySignal(s)
 			}
 			continue
@@ -142,7 +142,7 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 		locks = w.lockers.Get()
 		defer locks.Unref()
 	}
-	attempt := newAttempt(w.spec, locks, attemptOptions{streams: files, waits: &w.sigs.suspender.waits})
+	attempt := newAttempt(w.spec, locks, attemptOptions{streams: files})
 	defer attempt.Close()
 	var held locker.Hold
 	if locks != nil {
@@ -159,7 +159,7 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 		}
 		return current, false, nil
 	}
-	ctl, ended := w.sigs.ForegroundControl()
+	ctl := w.sigs.ForegroundControl()
 	ctl.Env = current.env
 	in.feed(current.body)
 	endRun := w.triggers.damper.beginRun()
@@ -169,7 +169,6 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 	} else {
 		err = attempt.runUnlocked(w.Service, ctl)
 	}
-	ended()
 	if out := output(); current.handler != nil {
 		code := exit.OK
 		if err != nil {
