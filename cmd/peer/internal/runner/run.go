@@ -83,17 +83,16 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 	seen := a.supervise(ctx, held, deadlines, g, ctl)
 	res, gerr := g.Result()
 	res = asAfterTerm(res)
-	stoppedByContext := seen.cancelled && (res.Planned || res.Stopped)
-	overran := seen.overran && res.Planned // otherwise COMMAND ended before the guard could stop it
+	end := endingOf(res, seen, stopErrorOf(context.Cause(ctx)).Restart)
 	var report api.RunReport
-	switch {
-	case stoppedByContext:
+	switch end {
+	case endedByStop, endedByRestart, endedByLostRestart:
 		report = stoppedReport(context.Cause(ctx), ctl)
-	case seen.lost || res.Stopped:
+	case endedByLoss:
 		report = recorder.LostReport(a.lossReason(held, seen))
-	case overran:
+	case endedByLimit:
 		report = a.spec.overranReport()
-	default:
+	case endedByItself:
 		report = exitedReport(res, seen.forwarded, ctl)
 	}
 	if res.Interrupted && a.role == roleLeader { // the candidate exits, so nobody should miss it
@@ -103,41 +102,53 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 	run.End(report)
 	a.progress().showCleanup(res)
 	a.progress().showKill(res, seen)
-	if stoppedByContext {
-		cause := context.Cause(ctx)
-		if !stopErrorOf(cause).Restart {
-			_ = a.locks.Release(held)
-			return cause
-		}
-		if !seen.lost && !res.Stopped {
-			return cause
-		}
+
+	switch end {
+	case endedByStop:
+		_ = a.locks.Release(held)
+		return context.Cause(ctx)
+	case endedByRestart:
+		return context.Cause(ctx)
+	case endedByLoss, endedByLostRestart:
+		return a.finishLostRun(held, seen, res)
 	}
-	if !seen.lost && !res.Stopped && a.role != roleShard {
-		err := a.locks.Release(held)
-		if le, ok := errors.AsType[*lockclient.LostError](err); ok {
-			return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND had already exited", a.spec.Out.Name, le))
-		}
-		if seen.forwarded == 0 {
-			err = a.awaitEnd(ctx, held, err, run, ctl.Signals)
-		}
-		if err != nil {
-			a.spec.Out.Note("%v; if it is still held, it expires within %v", err, max(a.spec.TTL, a.spec.MinHold))
-		}
+	if err := a.releaseAfterRun(ctx, held, run, seen, ctl); err != nil {
+		return err
 	}
-	if seen.lost || res.Stopped {
-		why := a.lossReason(held, seen)
-		a.locks.Release(held) // if COMMAND was stopped in time, the lock may still be held
-		end := "was stopped"
-		if res.Defied {
-			end = "could not be stopped, and ended by itself"
-		}
-		return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND %s", a.spec.Out.Name, why, end))
-	}
-	if overran {
+	if end == endedByLimit {
 		return exit.WithCode(exit.Overran, fmt.Errorf("%s: %s was stopped: %s", a.spec.Out.Name, a.request.Name, report.Reason))
 	}
 	return a.spec.commandError(res, gerr)
+}
+
+// releaseAfterRun releases held, unless it is a shard's. It returns an error only if the lock turns out to have
+// been lost.
+func (a *Attempt) releaseAfterRun(ctx context.Context, held locker.Hold, run *recorder.Run, seen supervision, ctl Control) error {
+	if a.role == roleShard {
+		return nil
+	}
+	err := a.locks.Release(held)
+	if le, ok := errors.AsType[*lockclient.LostError](err); ok {
+		return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND had already exited", a.spec.Out.Name, le))
+	}
+	if seen.forwarded == 0 {
+		err = a.awaitEnd(ctx, held, err, run, ctl.Signals)
+	}
+	if err != nil {
+		a.spec.Out.Note("%v; if it is still held, it expires within %v", err, max(a.spec.TTL, a.spec.MinHold))
+	}
+	return nil
+}
+
+// finishLostRun returns the error for a run whose lock was lost, or was about to expire.
+func (a *Attempt) finishLostRun(held locker.Hold, seen supervision, res guard.Result) error {
+	why := a.lossReason(held, seen)
+	_ = a.locks.Release(held) // if COMMAND was stopped in time, the lock may still be held
+	end := "was stopped"
+	if res.Defied {
+		end = "could not be stopped, and ended by itself"
+	}
+	return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND %s", a.spec.Out.Name, why, end))
 }
 
 // lossReason returns the error for a COMMAND that was stopped because its lock was lost or about to

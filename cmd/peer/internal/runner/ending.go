@@ -1,0 +1,37 @@
+//go:build unix
+
+package runner
+
+import "github.com/peerhq/peer/cmd/peer/internal/guard"
+
+// An ending is how a run under a lock has ended. It decides the run's history, the release and the exit status.
+type ending int
+
+const (
+	endedByItself      ending = iota // or by a signal that this process has passed on
+	endedByLimit                     // --at-most
+	endedByLoss                      // the lock was lost, or could not be renewed in time
+	endedByStop                      // the caller's context has ended, as for a handover
+	endedByRestart                   // the same, but COMMAND starts again under the same lock
+	endedByLostRestart               // the lock was lost during the stop for a restart
+)
+
+// endingOf classifies a run. isRestart says whether the caller has asked for a restart.
+func endingOf(res guard.Result, seen supervision, isRestart bool) ending {
+	isLost := seen.lost || res.Stopped
+	// Without Planned or Stopped, COMMAND ended before the guard could stop it.
+	isStopped := seen.cancelled && (res.Planned || res.Stopped)
+	switch {
+	case isStopped && !isRestart:
+		return endedByStop
+	case isStopped && isLost:
+		return endedByLostRestart
+	case isStopped:
+		return endedByRestart
+	case isLost:
+		return endedByLoss
+	case seen.overran && res.Planned:
+		return endedByLimit
+	}
+	return endedByItself
+}
