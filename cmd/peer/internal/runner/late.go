@@ -68,11 +68,16 @@ func (a *Attempt) runThatKeptTheLock(ctx context.Context, late time.Duration) (*
 	}
 	granted := locker.ToClientHolder(lock.Holder).Since
 	runs, err := a.locks.Runs(ctx, a.request.Name)
+	// A lock that was free much sooner than --at-least allows was released by force, in order to repeat the job.
+	wasKeptSince := func(start time.Time) bool {
+		freeFor := granted.Sub(start.Add(a.spec.MinHold))
+		return -usualDelay < freeFor && freeFor < late
+	}
 	for _, run := range runs {
-		// A run begins a moment after its grant. A lock that was free much sooner was released by
-		// force, in order to repeat the job.
-		freeFor := granted.Sub(run.Started.Add(a.spec.MinHold))
-		if run.Name == a.request.Name && -usualDelay < freeFor && freeFor < late {
+		// A fence is the time of its grant, unless the clock was set back. A run begins a moment later, but its
+		// start is recorded late if that report is delayed.
+		keptTheLock := wasKeptSince(time.UnixMicro(int64(run.Fence))) || wasKeptSince(run.Started)
+		if run.Name == a.request.Name && keptTheLock {
 			return &run, nil
 		}
 	}

@@ -50,6 +50,7 @@ func TestDelayedHostSkipsAJobThatAnotherHostAlreadyRan(t *testing.T) {
 	const s = time.Second
 	for name, tt := range map[string]struct {
 		delay, otherRanAt, wait time.Duration // --at-least is 30 s
+		reportDelay             time.Duration
 		noHistory               bool
 		code                    int
 	}{
@@ -57,6 +58,7 @@ func TestDelayedHostSkipsAJobThatAnotherHostAlreadyRan(t *testing.T) {
 		"another host was less late":      {delay: 90 * s, otherRanAt: 50 * s, code: exit.Timeout},
 		"another host's clock is ahead":   {delay: 25 * s, otherRanAt: -10 * s, code: exit.Timeout},
 		"just as the lock expires":        {delay: 30 * s, otherRanAt: s / 10, code: exit.Timeout},
+		"its start was recorded late":     {delay: 32 * s, reportDelay: 4 * s, code: exit.Timeout},
 		"Redis was away for all":          {delay: 42 * s, otherRanAt: -60 * s},
 		"released by force, to repeat it": {delay: 2 * s, otherRanAt: -5 * s},
 		"it asked to wait":                {delay: 30 * s, wait: 60 * s},
@@ -69,7 +71,9 @@ func TestDelayedHostSkipsAJobThatAnotherHostAlreadyRan(t *testing.T) {
 					Request: locker.Request{Name: "job", Wait: tt.wait}, Began: time.Now(), MinHold: 30 * s, ConnectWait: 120 * s,
 					NoHistory: tt.noHistory, TimeoutExitCode: exit.Timeout, Out: &output.Printer{Name: "lock", Stderr: io.Discard},
 				}
-				locks := &lateLocker{delay: tt.delay, runs: []api.Run{{Name: "job", Node: "b", Started: time.Now().Add(tt.otherRanAt)}}}
+				granted := time.Now().Add(tt.otherRanAt)
+				other := api.Run{Name: "job", Node: "b", Fence: uint64(granted.UnixMicro()), Started: granted.Add(tt.reportDelay)}
+				locks := &lateLocker{delay: tt.delay, runs: []api.Run{other}}
 				_, err := NewAttempt(spec, locks).Acquire(t.Context(), nil)
 				code := exit.OK
 				if err != nil {
