@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/feed"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/agent/internal/leases"
+	"github.com/peerhq/peer/agent/internal/login"
 	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/describe"
@@ -33,6 +34,7 @@ type locking struct {
 	client   *lockclient.Client
 	leases   *leases.Table // the locks held for HTTP clients
 	metrics  *lockMetrics
+	login    *login.Checker
 	finder   *election.Finder // scans Redis for elections that gossip does not announce
 	expected *expected.Reader // reads the elections and jobs that have a history
 
@@ -58,6 +60,7 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	if err != nil {
 		return err
 	}
+	lk.login = login.Start(lk.cfg.locks())
 	lk.finder = election.NewFinder(lk.list)
 	lk.expected = expected.NewReader(func(ctx context.Context) (expected.Snapshot, error) { return expected.Read(ctx, lk.client) })
 	lk.leases = leases.New(leases.Config{
@@ -151,6 +154,7 @@ func (lk *locking) stop(context.Context) error {
 	defer time.AfterFunc(lockShutdownTimeout, lk.client.Abandon).Stop()
 	defer lk.finder.Close() // runs last, because closing the client interrupts the finder's scan
 	defer lk.expected.Close()
+	defer lk.login.Close()
 	lk.leases.Close()
 	return lk.client.Close()
 }
@@ -160,6 +164,7 @@ func (lk *locking) stop(context.Context) error {
 func (lk *locking) abandon() {
 	if lk.client != nil {
 		lk.client.Abandon()
+		lk.login.Close()
 	}
 }
 
@@ -225,7 +230,7 @@ func (lk *locking) forecast() lockclient.Forecast {
 	return *cmp.Or(lk.lastForecast.Load(), new(lockclient.Forecast))
 }
 
-// warnings returns the warnings about redis.majority_of and failovers. There are none during an outage.
+// warnings returns the warnings about redis.majority_of, logins and failovers. There are none during an outage.
 func (lk *locking) warnings() []api.Warning {
 	if lk.client == nil {
 		return nil
@@ -234,7 +239,15 @@ func (lk *locking) warnings() []api.Warning {
 }
 
 func (lk *locking) warningsFor(st lockclient.Stats) []api.Warning {
-	warnings := lk.majorityState(st).Warnings()
+	state := lk.majorityState(st)
+	state.Primary = st.Primary
+	if f := lk.forecast(); f.Primary == st.Primary { // otherwise it is from before a failover
+		state.Missing = f.Missing
+	}
+	warnings := state.Warnings()
+	if w, ok := lk.login.Refusal(); ok && !isOutage(st) {
+		warnings = append(warnings, w)
+	}
 	if w, ok := majority.FailoverWarning(lk.forecast()); ok && !isOutage(st) {
 		warnings = append(warnings, w)
 	}
@@ -257,7 +270,7 @@ func (lk *locking) status() api.StatusLocks {
 	st := lk.stats()
 	out := api.StatusLocks{Held: st.Held, Waiting: st.Waiting, Backend: api.LockBackend{
 		Kind: api.BackendRedis, Addr: st.Addr, Keyspace: lk.cfg.locks().Keyspace(), Up: st.Up, LatencyMS: text.Millis(st.Latency),
-		MajorityOf: lk.cfg.Redis.MajorityOf, PausedMS: lk.pauseLeft(st).Milliseconds(),
+		Primary: st.Primary, MajorityOf: lk.cfg.Redis.MajorityOf, PausedMS: lk.pauseLeft(st).Milliseconds(),
 	}}
 	if lk.cfg.Mode == api.ModeDev {
 		out.Backend.Kind = api.BackendEmbedded

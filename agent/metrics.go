@@ -73,7 +73,7 @@ var (
 	descReloadOK   = desc("config_last_reload_successful", "1 if the last attempt to load the settings succeeded.")
 	descReloadAt   = desc("config_last_reload_success_timestamp_seconds", "Unix time at which the current settings were loaded.")
 	descReady      = desc("ready", "1 if this agent is ready.")
-	descRedis      = desc("redis_up", "1 if Redis is reachable and can grant locks.")
+	descRedis      = desc("redis_up", "1 if Redis is reachable, accepts new connections and can grant locks.")
 	descPaused     = desc("redis_paused", "1 if a new Redis primary is pausing locks with the default time to live.")
 	descRedundant  = desc("redis_redundant", "1 if locks would survive the loss of one host. Absent if that is unknown.")
 	descLatency    = desc("redis_latency_seconds", "Round-trip time of the last ping to Redis.")
@@ -172,7 +172,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 		return
 	}
 	st := c.locks.stats()
-	gauge(descRedis, oneIf(st.Up))
+	_, isRefused := c.locks.login.Refusal()
+	gauge(descRedis, oneIf(st.Up && !isRefused))
 	if c.cfg.Redis.MajorityOf > 0 {
 		gauge(descPaused, oneIf(lockinfo.IsPause(st.LastError)))
 	}

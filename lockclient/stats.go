@@ -12,6 +12,7 @@ import (
 // Stats are statistics of a client and its Redis.
 type Stats struct {
 	Addr    string        // address of Redis, without credentials
+	Primary string        // the server that the Sentinels name; empty without Sentinels, or until one has answered
 	Up      bool          // Redis answered the last call
 	Latency time.Duration // round trip of the last ping; 0 before the first answer
 	// LastError is why Redis or a primary of a Cluster is down, or why it refuses locks; otherwise
@@ -45,6 +46,9 @@ func (c *Client) Stats() Stats {
 		Acquired: n.acquired.Load(), Lost: n.lost.Load(),
 		Expired: n.expired.Load(), Deleted: n.deleted.Load(), Stolen: n.stolen.Load(), Forced: n.forced.Load(),
 		Renewed: n.renewed.Load(), RenewFailed: n.renewFailed.Load(),
+	}
+	if primary, _ := c.store.Primary(); primary != s.Addr {
+		s.Primary = primary
 	}
 	term, problem := c.terms.state()
 	s.Term = term

@@ -217,6 +217,8 @@ type LockBackend struct {
 	Up        bool        `json:"up"`
 	LatencyMS *float64    `json:"latency_ms"` // null until measured
 	LastError string      `json:"last_error"`
+	// Primary is the host:port of the server that the Sentinels name. It is empty without Sentinels.
+	Primary string `json:"primary,omitempty"`
 	// MajorityOf is the agent's redis.majority_of.
 	MajorityOf int `json:"majority_of,omitempty"`
 	// PausedMS is how much longer a new primary pauses locks with the default time to live. Up is

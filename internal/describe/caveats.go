@@ -26,6 +26,8 @@ var warningCaveats = map[string]string{
 	warning.RedisDiffers:       "members do not share their locks",
 	warning.RedisNewPrimary:    "locks with a long time to live are still paused",
 	warning.RedisNoFailover:    "Redis may be unable to fail over",
+	warning.RedisPassword:      "this host cannot log in to Redis",
+	warning.RedisTLS:           "this host cannot log in to Redis",
 	warning.RedisReplication:   "a Redis server is missing",
 	warning.SeedsRefuseKey:     "there may be two clusters",
 	warning.ServicesDamaged:    "stored services were not restored",

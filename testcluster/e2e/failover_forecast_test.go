@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -22,6 +23,13 @@ import (
 // startSentinels starts three simulated Sentinels that monitor primary, and returns their URL. While
 // stale is set, they also count a fourth that is gone.
 func startSentinels(w *World, primary string, stale *atomic.Bool) string {
+	url, _ := startSentinelsWithReplica(w, primary, stale, new(atomic.Bool))
+	return url
+}
+
+// startSentinelsWithReplica also returns the Sentinels. While replicaIsDown is set, they report that of the last
+// replica.
+func startSentinelsWithReplica(w *World, primary string, stale, replicaIsDown *atomic.Bool) (string, []*testredis.Simulated) {
 	describe := func(addr, flags string) []string {
 		ip, port, _ := net.SplitHostPort(addr)
 		return []string{"ip", ip, "port", port, "flags", flags, "runid", "1", "slave-priority", "100"}
@@ -47,6 +55,9 @@ func startSentinels(w *World, primary string, stale *atomic.Bool) string {
 				for _, addr := range addrs[1:] { // these hosts answer like a replica that accepts everything
 					list = append(list, describe(addr, "slave"))
 				}
+				if replicaIsDown.Load() {
+					list[1] = describe(addrs[2], "s_down,slave")
+				}
 			case "sentinels":
 				for _, addr := range slices.DeleteFunc(slices.Clone(addrs), func(addr string) bool { return addr == s.Addr() }) {
 					list = append(list, describe(addr, "sentinel"))
@@ -64,11 +75,15 @@ func startSentinels(w *World, primary string, stale *atomic.Bool) string {
 			w.Fatal(err)
 		}
 	}
-	return "redis+sentinel://" + strings.Join(addrs, ",") + "/main"
+	return "redis+sentinel://" + strings.Join(addrs, ",") + "/main", sentinels
 }
 
 // redundancyMetric returns the value of peer_redis_redundant, or "absent".
 func redundancyMetric(w *World, n *testcluster.Node) string {
+	return metricOf(w, n, "peer_redis_redundant")
+}
+
+func metricOf(w *World, n *testcluster.Node, name string) string {
 	client := http.Client{Transport: &http.Transport{DialContext: n.Dial, DisableKeepAlives: true}}
 	response, err := client.Get("http://127.0.0.1:7980/metrics")
 	if err != nil {
@@ -76,7 +91,7 @@ func redundancyMetric(w *World, n *testcluster.Node) string {
 	}
 	defer response.Body.Close()
 	metrics, _ := io.ReadAll(response.Body)
-	if match := regexp.MustCompile(`(?m)^peer_redis_redundant\S* (\S+)$`).FindSubmatch(metrics); match != nil {
+	if match := regexp.MustCompile(`(?m)^` + name + `\S* (\S+)$`).FindSubmatch(metrics); match != nil {
 		return string(match[1])
 	}
 	return "absent"
@@ -132,4 +147,55 @@ func TestRedundancyMetricIsAbsentWithOneServer(t *testing.T) {
 			w.Errorf("peer_redis_redundant = %s, want it absent", metric)
 		}
 	})
+}
+
+func TestStatusNamesALostServerAndARefusedLogin(t *testing.T) {
+	testcluster.Virtual(t, func(w *World) {
+		redis := w.StartRedis().(*testredis.Simulated)
+		replication := redis.Replicate(2)
+		var replicaIsDown atomic.Bool
+		url, sentinels := startSentinelsWithReplica(w, redis.Addr(), new(atomic.Bool), &replicaIsDown)
+		a := w.Start(testcluster.Spec{Name: "a", Redis: true, Config: func(c *agent.Config) {
+			c.Redis.URL = url
+			c.Redis.MajorityOf = 3
+		}})
+		w.Sleep(afterEveryPause)
+		if want := "primary " + redis.Addr(); !strings.Contains(statusPage(w, a), want) {
+			w.Errorf("the page lacks %q", want)
+		}
+
+		replication.SetReplicas(1)
+		replicaIsDown.Store(true)
+		w.Sleep(time.Minute)
+		if want := sentinels[2].Addr() + " does not respond"; !strings.Contains(statusPage(w, a), want) {
+			w.Errorf("with a lost replica, the page lacks %q", want)
+		}
+
+		for _, s := range sentinels { // connections that have logged in stay
+			s.Mini().Server().SetPreHook(refuseNewConnections())
+		}
+		w.Sleep(time.Minute)
+		v := viewOf(w, a)
+		isReported := slices.Contains(v.warnings, "redis_password") && !strings.Contains(v.status.Verdict.Text, "locks ok")
+		if up := metricOf(w, a, "peer_redis_up"); !isReported || up != "0" || !v.status.Locks.Backend.Up {
+			w.Errorf("warnings = %v, verdict = %q, peer_redis_up = %s, the agent's locks work: %v; want redis_password, no \"locks ok\", 0 and true",
+				v.warnings, v.status.Verdict.Text, up, v.status.Locks.Backend.Up)
+		}
+	})
+}
+
+// refuseNewConnections returns a hook that acts like a server with a new password. go-redis begins every
+// connection with HELLO.
+func refuseNewConnections() server.Hook {
+	var refused sync.Map
+	return func(c *server.Peer, command string, _ ...string) bool {
+		if command == "HELLO" {
+			refused.Store(c, true)
+		}
+		_, isRefused := refused.Load(c)
+		if isRefused {
+			c.WriteError("NOAUTH Authentication required.")
+		}
+		return isRefused
+	}
 }

@@ -5,6 +5,7 @@ package majority
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -30,6 +31,10 @@ type State struct {
 	Servers  int           // the value of redis.majority_of
 	Replicas int           // the replicas that respond
 	Age      time.Duration // the time since this primary's term began
+
+	// Only Sentinels reveal these.
+	Primary string   // its address
+	Missing []string // lockclient.Forecast.Missing
 }
 
 // StateOf returns the present State for a value of redis.majority_of.
@@ -90,10 +95,20 @@ func (s State) ServerWarning() (api.Warning, bool) {
 		return api.Warning{
 			Code: warning.RedisReplication,
 			Text: fmt.Sprintf("only %d of %d Redis servers respond, so locks will stop if one more is lost", responding, s.Servers),
-			Fix:  "start or reconnect the missing servers; `INFO replication` on the primary lists the connected ones",
+			Fix:  s.missingServersFix(),
 		}, true
 	}
 	return api.Warning{}, false
+}
+
+func (s State) missingServersFix() string {
+	switch {
+	case len(s.Missing) > 0:
+		return strings.Join(s.Missing, "; ")
+	case s.Primary != "":
+		return "start or reconnect the missing replicas of " + s.Primary + "; `peer doctor` names them"
+	}
+	return "start or reconnect the missing servers; `INFO replication` on the primary lists the connected ones"
 }
 
 // Warnings returns the warnings about s.

@@ -216,6 +216,9 @@ func redisDown(st api.Status) bool {
 
 func redisFact(b api.LockBackend) Fact {
 	f := Fact{Key: "redis", Note: sanitize(b.Addr)}
+	if b.Primary != "" {
+		f.Note = "primary " + sanitize(b.Primary)
+	}
 	switch lockinfo.RedisStateOf(b) {
 	case lockinfo.RedisNone:
 		f.Value = "not set up"

@@ -1,0 +1,48 @@
+package login_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent/internal/login"
+	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/testcluster/testredis"
+)
+
+func TestRefusedLoginIsReportedWithinAMinuteButAnOutageIsNot(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "redis.key")
+	testenv.Bubble(t, func(t *testing.T) {
+		store := func(password string) {
+			if err := os.WriteFile(file, []byte(password), 0o600); err != nil {
+				t.Fatal(err)
+			}
+		}
+		network := memnet.New(1, memnet.Link{Latency: time.Millisecond})
+		redis := testredis.StartSimulated(t, network.Host("10.0.0.1"))
+		redis.Mini().RequireAuth("old")
+		store("old")
+		checker := login.Start(lockclient.Config{URL: "redis://" + redis.Addr(), PasswordFile: file, Dial: network.Host("10.0.0.2").DialContext})
+		defer checker.Close()
+		for _, step := range []struct {
+			name     string
+			change   func()
+			wantCode string
+		}{
+			{"the password is right", func() {}, ""},
+			{"Redis has a new password", func() { redis.Mini().RequireAuth("new") }, "redis_password"},
+			{"the file has it too", func() { store("new") }, ""},
+			{"the file is gone", func() { _ = os.Remove(file) }, "redis_password"},
+			{"the file is back, and Redis is down", func() { store("new"); redis.Cut() }, ""},
+		} {
+			step.change()
+			time.Sleep(time.Minute)
+			if w, _ := checker.Refusal(); w.Code != step.wantCode {
+				t.Errorf("when %s, the warning is %+v, want the code %q", step.name, w, step.wantCode)
+			}
+		}
+	})
+}
