@@ -209,7 +209,7 @@ func (w *watchedElection) stalledCandidate(h api.ShardHost, stalled []int) (out 
 		out.Reason = "it has only just started " + w.describeWorkers(owned)
 		able = true
 	default:
-		out.Reason = "the candidate reports no problem but has not acquired the lock"
+		out.Reason = "the candidate reports no problem but runs no worker, and if it holds the lock, its log names a process that has not stopped"
 		able = true
 	}
 	return out, able

@@ -106,8 +106,8 @@ func startIdleGuard(cfg Config) (*idleGuard, error) {
 // start runs cfg's command under the waiting guard.
 func (s *idleGuard) start(cfg Config) (*Guard, error) {
 	g := &Guard{
-		pid:         s.pid,
-		exited:      make(chan struct{}),
+		pid:    s.pid,
+		exited: make(chan struct{}), killed: make(chan struct{}),
 		done:        make(chan struct{}),
 		guardExited: make(chan struct{}),
 		suspended:   make(chan syscall.Signal, 1),

@@ -131,6 +131,7 @@ type Guard struct {
 	pid         int                 // the guard's process ID
 	job         job                 // the command; its pid is 0 if the guard died before reporting it
 	exited      chan struct{}       // returned by Exited
+	killed      chan struct{}       // returned by Killed
 	done        chan struct{}       // closed when nothing of the command is left
 	guardExited chan struct{}       // closed when the guard process is reaped
 	suspended   chan syscall.Signal // returned by Suspended
@@ -216,6 +217,12 @@ func (g *Guard) Group() int { return g.job.pgid }
 // process. What it has left behind may run until Done. If the guard dies first, only Done is closed.
 func (g *Guard) Exited() <-chan struct{} { return g.exited }
 
+// Killed returns a channel that is closed when the guard reports that it has sent KILL.
+func (g *Guard) Killed() <-chan struct{} { return g.killed }
+
+// Survivors names the command's processes that have got KILL but are still there, or returns "".
+func (g *Guard) Survivors() string { return nameProcesses(survivorsOf(g)) }
+
 // Done returns a channel that is closed when nothing of the command is left.
 func (g *Guard) Done() <-chan struct{} { return g.done }
 
@@ -291,6 +298,7 @@ func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 			res.Widened = true
 		case reportKilled:
 			res.Killed = true
+			close(g.killed) // the guard reports only the first KILL
 		case reportCleanup:
 			res.CleanedUp = true
 		case reportKillDenied:

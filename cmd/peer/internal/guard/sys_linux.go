@@ -148,6 +148,12 @@ func killDescendantsOf(child int) (killed []process) {
 	return killed
 }
 
+// survivorsOf returns the descendants of g's guard that a signal should have ended.
+func survivorsOf(g *Guard) []process {
+	tree := processTrees(func(p process) bool { return p.pid != g.pid })
+	return slices.DeleteFunc(tree, func(p process) bool { return !p.dying || p.dead })
+}
+
 // maxPIDAge is less than a process needs to fork and begin a session, and ten times what readLastPID
 // takes.
 const maxPIDAge = 100 * time.Microsecond

@@ -64,4 +64,14 @@ func killDescendants(uint64) []process {
 
 func killDescendantsOf(int) []process { return nil }
 
+// survivorsOf can see only the command's own process.
+func survivorsOf(g *Guard) []process {
+	select {
+	case <-g.exited:
+		return nil
+	default:
+		return []process{{pid: g.job.pid, name: "COMMAND"}}
+	}
+}
+
 func startTime(int) uint64 { return 0 }

@@ -92,6 +92,8 @@ type guarded interface {
 	Stop(kill time.Time)
 	StopAsPlanned(guard.PlannedStop)
 	Kill()
+	Killed() <-chan struct{}
+	Survivors() string
 	Exited() <-chan struct{}
 	Done() <-chan struct{}
 	Suspended() <-chan syscall.Signal

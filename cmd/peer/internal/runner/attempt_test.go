@@ -36,6 +36,7 @@ type stage struct {
 	signals       chan os.Signal
 	lost, done    chan struct{}
 	exited        chan struct{} // if nil, the main process ends together with the others
+	killed        chan struct{} // may be nil
 	config        guard.Config
 
 	mu      sync.Mutex
@@ -133,6 +134,8 @@ func (g stageGuard) Extend(lockclient.Deadlines)    { g.s.note("extend") }
 func (g stageGuard) Signal(s syscall.Signal)        { g.s.note("signal", int(s)) }
 func (g stageGuard) Stop(kill time.Time)            { g.s.note("stop within", time.Until(kill)) }
 func (g stageGuard) Kill()                          { g.s.note("kill") }
+func (g stageGuard) Killed() <-chan struct{}        { return g.s.killed }
+func (stageGuard) Survivors() string                { return `"stat" (pid 42)` }
 func (g stageGuard) Exited() <-chan struct{}        { return cmp.Or(g.s.exited, g.s.done) }
 func (g stageGuard) Done() <-chan struct{}          { return g.s.done }
 func (g stageGuard) Result() (guard.Result, error)  { return g.s.result, nil }
@@ -202,6 +205,23 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			play: func(s *stage, stop context.CancelCauseFunc) {
 				s.change(func() { stop(&elector.StopError{Reason: "a handover"}) })
 				s.commandEnds(planned)
+			},
+			steps: "planned stop within 1m0s, release, dismiss", code: exit.Failed, report: "leader yielded 0 a handover",
+		},
+		"a cleanup fails in a yield": {
+			role: roleLeader,
+			play: func(s *stage, stop context.CancelCauseFunc) {
+				s.change(func() { stop(&elector.StopError{Reason: "a handover"}) })
+				s.commandEnds(guard.Result{Planned: true, Code: 32})
+			},
+			steps: "planned stop within 1m0s, release, dismiss", code: exit.Failed,
+			report: "leader yielded 0 a handover; while stopping, COMMAND exited with status 32",
+		},
+		"a shell reports the signal of a yield": {
+			role: roleLeader,
+			play: func(s *stage, stop context.CancelCauseFunc) {
+				s.change(func() { stop(&elector.StopError{Reason: "a handover"}) })
+				s.commandEnds(guard.Result{Planned: true, Code: 143})
 			},
 			steps: "planned stop within 1m0s, release, dismiss", code: exit.Failed, report: "leader yielded 0 a handover",
 		},
@@ -297,5 +317,29 @@ func TestRenewalDuringTheStartReachesTheGuard(t *testing.T) {
 		time.AfterFunc(150*time.Millisecond, func() { close(s.done) })
 		err := s.attempt.Run(t.Context(), stageHold{s: s}, Control{OnStarted: renew})
 		s.check(t, err, "extend, release, dismiss", exit.OK, "job exited 0")
+	})
+}
+
+func TestProcessThatOutlivesSIGKILLIsNamedAndKeepsTheLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStage(roleJob)
+		s.killed = make(chan struct{})
+		notes := make(lineChannel, 10)
+		s.attempt.spec.Out.Stderr = notes
+		ended := make(chan error, 1)
+		go func() { ended <- s.attempt.Run(t.Context(), stageHold{s: s}, Control{}) }()
+		close(s.killed)
+		began := time.Now()
+		if note := <-notes; !strings.Contains(note, `"stat" (pid 42)`) || time.Since(began) != 5*time.Second {
+			t.Errorf("after %v, the note is %q; want the process named after 5s", time.Since(began), note)
+		}
+		time.Sleep(time.Minute)
+		s.change(func() {
+			if len(notes) > 0 || len(s.steps) > 0 {
+				t.Errorf("a minute later, there are %d more notes and the steps %q, want none", len(notes), s.steps)
+			}
+		})
+		s.commandEnds(guard.Result{})
+		s.check(t, <-ended, "release, dismiss", exit.OK, "job exited 0")
 	})
 }

@@ -2,7 +2,10 @@
 
 package runner
 
-import "github.com/peerhq/peer/cmd/peer/internal/guard"
+import (
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/cmd/peer/internal/guard"
+)
 
 // An ending is how a run under a lock has ended. It decides the run's history, the release and the exit status.
 type ending int
@@ -34,4 +37,12 @@ func endingOf(res guard.Result, seen supervision, isRestart bool) ending {
 		return endedByLimit
 	}
 	return endedByItself
+}
+
+// hasFailedToStop reports whether a COMMAND that was asked to stop has exited with an error of its own, as after a
+// failed cleanup. A shell that a signal ends exits with 128 plus the signal's number, which is no failure.
+func hasFailedToStop(res guard.Result) bool {
+	const maxSignal = 64
+	isSignal := res.Code > exit.Signal && res.Code <= exit.Signal+maxSignal
+	return res.Code != exit.OK && !isSignal
 }

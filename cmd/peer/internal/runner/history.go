@@ -95,6 +95,19 @@ func stoppedReport(cause error, ctl Control) api.RunReport {
 	return report
 }
 
+// withFailedStop adds COMMAND's exit status to the report of a stop. It goes into the reason, because an exit code
+// would change how agents judge the run.
+func withFailedStop(report api.RunReport, code int) api.RunReport {
+	if report.StopCause == api.StopHung { // older agents recognize that cause by its exact reason
+		return report
+	}
+	if report.Reason != "" {
+		report.Reason += "; "
+	}
+	report.Reason += fmt.Sprint("while stopping, COMMAND exited with status ", code)
+	return report
+}
+
 // overranReport returns the final report of a run that was stopped at --at-most. It has no outcome of
 // its own, so that agents of every release report a failed job.
 func (s *Spec) overranReport() api.RunReport {

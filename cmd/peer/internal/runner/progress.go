@@ -105,6 +105,20 @@ func (p progress) showCleanup(res guard.Result) {
 	p.spec.Out.Note("%s has exited, so its background processes were stopped; to let them finish, see `peer help cron`", subject)
 }
 
+// showFailedStop tells the user that COMMAND has exited with an error while it was being stopped.
+func (p progress) showFailedStop(code int) {
+	p.spec.Out.Note("%s: COMMAND exited with status %d while it was being stopped, so its cleanup may have failed", output.Cell(p.name), code)
+}
+
+// showSurvivors tells the user which processes have outlived SIGKILL. names may be empty.
+func (p progress) showSurvivors(names string) {
+	if names == "" {
+		return
+	}
+	p.spec.Out.Note("%s: SIGKILL has not ended %s, probably because a disk or a mount does not respond; "+
+		"peer keeps waiting and does not release the lock, so repair that, or turn this host off", output.Cell(p.name), names)
+}
+
 // showKill tells the user if COMMAND, or a process that it has left behind, was killed.
 func (p progress) showKill(res guard.Result, seen supervision) {
 	if !res.Killed {

@@ -88,6 +88,10 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 	switch end {
 	case endedByStop, endedByRestart, endedByLostRestart:
 		report = stoppedReport(context.Cause(ctx), ctl)
+		if hasFailedToStop(res) {
+			report = withFailedStop(report, res.Code)
+			a.progress().showFailedStop(res.Code)
+		}
 	case endedByLoss:
 		report = recorder.LostReport(a.lossReason(held, seen))
 	case endedByLimit:

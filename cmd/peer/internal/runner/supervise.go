@@ -34,7 +34,8 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 	var killAt time.Time // set when the lock is lost
 	var renewErr error   // the first error of the current series of failed renewals
 	stopping := false    // SIGTERM has begun a planned stop
-	var limit <-chan time.Time
+	killed := g.Killed()
+	var limit, killOverdue <-chan time.Time
 	if a.spec.MaxRun > 0 {
 		limit = time.After(a.spec.MaxRun)
 	}
@@ -42,6 +43,11 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 		select {
 		case <-g.Done():
 			return seen
+		case <-killed:
+			killed = nil
+			killOverdue = time.After(killTimeout)
+		case <-killOverdue:
+			a.progress().showSurvivors(g.Survivors())
 		case <-limit:
 			seen.overran = !stopping && !seen.lost && !hasExited(g)
 			if seen.overran {
@@ -123,3 +129,7 @@ func (a *Attempt) pollInterval(guardDeadlines lockclient.Deadlines, lost bool) t
 // killInterval is the time between two SIGKILLs while processes of COMMAND remain. It is not
 // shorter, because each round scans all processes of the host.
 const killInterval = 250 * time.Millisecond
+
+// killTimeout is how long a process may outlive SIGKILL before the user is told. Freeing many gigabytes of memory
+// takes a few seconds.
+const killTimeout = 5 * time.Second
