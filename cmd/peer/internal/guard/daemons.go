@@ -31,7 +31,7 @@ func (s *supervisor) sparesDaemons() bool { return subreaper && !s.cmd.All && !s
 
 // mustDivideSessions reports whether a planned stop has yet to decide which daemons it spares.
 func (s *supervisor) mustDivideSessions() bool {
-	return subreaper && !s.cmd.All && s.graceful && s.stopDaemons
+	return subreaper && !s.cmd.All && s.phase == phasePlannedStop && s.stopDaemons
 }
 
 // spareLaterDaemons follows the first signal of a planned stop. Every session that began before that

@@ -76,7 +76,7 @@ const duplicateWindow = time.Second
 func (s *supervisor) sendOrDelay(sig syscall.Signal) {
 	mayBeCopy := s.holderIsUnitMain && slices.Contains(caughtSignals, sig)
 	switch {
-	case sig == syscall.SIGTERM && s.stopping: // the stop sends its own TERM
+	case sig == syscall.SIGTERM && s.isStopping(): // the stop sends its own TERM
 	case sig == syscall.SIGTERM || mayBeCopy:
 		s.delaySignal(sig)
 	default:
@@ -145,9 +145,9 @@ func (s *supervisor) sendDelayed() {
 				s.spareDaemonsFromNow()
 			}
 		case clock() < at+int64(wait):
-		case sig == syscall.SIGTERM && !s.stopping && s.outerStopBegan():
+		case sig == syscall.SIGTERM && s.phase == phaseRunning && s.outerStopBegan():
 			s.joinOuterStop()
-		case sig == syscall.SIGTERM && (s.stopping || s.cleaningUp):
+		case sig == syscall.SIGTERM && (s.isStopping() || s.cleaningUp):
 			s.terminate(false)
 		case sig == syscall.SIGTERM:
 			delete(s.delayed, sig)

@@ -85,13 +85,12 @@ type supervisor struct {
 	lastTermAt       int64                    // when the command's group last got TERM
 	groupsBeforeTerm map[int]bool             // the process groups before that TERM, if it was forwarded; nil if unknown
 
-	stopping    bool  // TERM has been sent, or is delayed
-	graceful    bool  // the stop is a graceful one (StopAsPlanned), and the lock is still held
+	phase       phase
 	killed      bool  // KILL was delivered to at least one process
 	killDenied  bool  // KILL was not permitted
 	deniedSince int64 // when KILL first failed with EPERM, or 0
 	killAt      int64 // when KILL follows, while stopping or cleaning up
-	cleaningUp  bool  // the command has ended, but others in its session have not
+	cleaningUp  bool  // the command has ended before any stop, but others in its session have not
 	stopDaemons bool  // stop daemons too
 	outerStop   bool  // outerStopSignal has arrived
 
@@ -185,10 +184,10 @@ func (s *supervisor) run(in *os.File) error {
 			s.checkDeadlines()
 		}
 	}
-	if s.stopping && !s.graceful {
+	if s.phase == phaseLockLost {
 		s.shutDownConn()
 	}
-	if s.commandFailed || s.graceful {
+	if s.commandFailed || s.phase == phasePlannedStop {
 		s.warnAboutDaemons()
 	}
 	s.stderr.flush() // before standard error is closed
@@ -316,7 +315,7 @@ func (s *supervisor) handleChild(c childStatus) {
 // terminal gets it, if the holder's group has it. Otherwise the user wants the shell back, and
 // the guard reports the stop to the holder.
 func (s *supervisor) handleSuspend(sig syscall.Signal) {
-	if s.tty == nil || s.stopping {
+	if s.tty == nil || s.isStopping() {
 		return
 	}
 	switch sig {
@@ -359,16 +358,16 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 		r.Code = 128 + int(ws.Signal())
 		r.Signal = int(ws.Signal())
 	}
-	if r.Foreground && (ws.Signaled() || s.stopping) {
+	if r.Foreground && (ws.Signaled() || s.isStopping()) {
 		s.tty.restoreModes()
 	}
-	if s.stopping && r.Signal == int(syscall.SIGKILL) { // Guard.Kill sends KILL directly
+	if s.isStopping() && r.Signal == int(syscall.SIGKILL) { // Guard.Kill sends KILL directly
 		s.reportKill()
 	}
 	s.commandFailed = r.Code != 0
 	s.sendReport(r)
 	s.killWitness()
-	if s.stopping {
+	if s.isStopping() {
 		s.widenStop()
 		return
 	}
@@ -401,15 +400,13 @@ func (s *supervisor) onlyDaemonsLeft() bool {
 func (s *supervisor) stop(kill int64) {
 	s.deadline = min(s.deadline, kill)
 	at := min(s.deadline, clock()+int64(s.cmd.Grace))
-	if s.stopping {
+	if s.isStopping() {
 		s.killAt = min(s.killAt, at)
 		s.escalateStop()
 		return
 	}
-	s.stopping = true
-	s.stopDaemons = true
 	s.killAt = at
-	s.sendReport(report{Kind: reportStopping})
+	s.enterLockLost()
 	s.terminate(false)
 }
 
@@ -417,7 +414,7 @@ func (s *supervisor) stop(kill int64) {
 // or earlier if the lease runs out. A stop that is already in progress keeps its schedule: a command
 // that is stopping may well fail its health check, which orders another stop.
 func (s *supervisor) stopGracefully(kill int64, mainSignal syscall.Signal, signalled bool) {
-	if s.stopping {
+	if s.isStopping() {
 		if mainSignal == 0 {
 			s.widenStop()
 		}
@@ -426,23 +423,18 @@ func (s *supervisor) stopGracefully(kill int64, mainSignal syscall.Signal, signa
 	if !s.commandExited {
 		s.mainSignal = mainSignal
 	}
-	s.stopping = true
-	s.graceful = true
-	s.stopDaemons = true // until TERM is sent; see spareLaterDaemons
 	s.killAt = kill
-	s.sendReport(report{Kind: reportGracefulStop})
+	s.enterPlannedStop()
 	s.terminate(signalled)
 }
 
 // escalateStop turns a graceful stop into a stop for a lost lock: it reports that to the holder, and
 // sends TERM now if it was still held back, or if only the main process was signalled.
 func (s *supervisor) escalateStop() {
-	if !s.graceful {
+	if s.phase != phasePlannedStop {
 		return
 	}
-	s.graceful = false
-	s.stopDaemons = true
-	s.sendReport(report{Kind: reportStopping})
+	s.enterLockLost()
 	s.widenStop()
 	if _, held := s.delayed[syscall.SIGTERM]; held {
 		s.terminate(false)
@@ -464,14 +456,14 @@ func (s *supervisor) reportKill() {
 // checkDeadlines sends TERM and KILL when they are due.
 func (s *supervisor) checkDeadlines() {
 	now := clock()
-	if now >= s.termAt && !s.stopping {
+	if now >= s.termAt && s.phase == phaseRunning {
 		s.stop(s.deadline)
 	}
 	if now >= s.deadline {
 		s.escalateStop()
 	}
-	if (s.stopping || s.cleaningUp) && now >= min(s.killAt, s.deadline) {
-		if s.stopping && s.sparesDaemons() { // after KILL, a cleanup under su -c would look like a daemon
+	if (s.isStopping() || s.cleaningUp) && now >= min(s.killAt, s.deadline) {
+		if s.isStopping() && s.sparesDaemons() { // after KILL, a cleanup under su -c would look like a daemon
 			s.searchUntilDeadline(func() { s.sessions.cleanupTimedOut(descendants(0)) })
 		}
 		err := s.signalGroups(syscall.SIGKILL)
@@ -499,16 +491,16 @@ func (s *supervisor) sleepDuration() time.Duration {
 		return 50 * pollInterval
 	}
 	waitsForAllChildren := s.stopDaemons && subreaper
-	pollsWithOrphans := s.stopping && s.sparesDaemons() // a planned stop can last for hours, and orphanInterval is enough
+	pollsWithOrphans := s.isStopping() && s.sparesDaemons() // a planned stop can last for hours, and orphanInterval is enough
 	pollsLeftovers := s.commandExited && !waitsForAllChildren && !pollsWithOrphans
 	if pollsLeftovers || len(s.delayed) > 0 {
 		return pollInterval
 	}
 	next := s.termAt
-	if s.stopping {
+	if s.isStopping() {
 		next = s.deadline
 	}
-	if s.stopping || s.cleaningUp {
+	if s.isStopping() || s.cleaningUp {
 		next = min(next, s.killAt)
 	}
 	return min(max(time.Duration(next-clock()), pollInterval), maxSleep)

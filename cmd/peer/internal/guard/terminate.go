@@ -38,7 +38,7 @@ func (s *supervisor) terminate(mayWait bool) {
 	var listed []process
 	s.searchUntilDeadline(func() { listed = s.leftoversForTerm() })
 	others := slices.Clone(listed)
-	if s.graceful {
+	if s.phase == phasePlannedStop {
 		others = delegateStop(others)
 	}
 	groupHasTerm := s.lastTermAt != 0 && now-s.lastTermAt <= int64(s.cmd.Grace)
@@ -100,8 +100,7 @@ func (s *supervisor) forwardTerm() {
 // isCleanup reports whether p is in a group that was created after a forwarded TERM, and may
 // therefore finish. Nothing may once the lock is lost.
 func (s *supervisor) isCleanup(p process) bool {
-	lockLost := s.stopping && !s.graceful
-	return !lockLost && s.groupsBeforeTerm != nil && !s.groupsBeforeTerm[p.group]
+	return s.phase != phaseLockLost && s.groupsBeforeTerm != nil && !s.groupsBeforeTerm[p.group]
 }
 
 // searchUntilDeadline runs a search for processes without letting it delay KILL. It skips the search
