@@ -24,7 +24,12 @@ func (c *lastingConnector) Client(opts ...api.Option) (*api.Client, error) {
 	if err == nil {
 		c.worked.Store(true)
 	} else if c.worked.Load() {
-		err = exit.WithCode(exit.Unavailable, err)
+		err = exit.WithCode(exit.Unavailable, SettingsGoneError{err})
 	}
 	return client, err
 }
+
+// A SettingsGoneError means that settings or credentials can no longer be read.
+type SettingsGoneError struct{ error }
+
+func (e SettingsGoneError) Unwrap() error { return e.error }

@@ -77,7 +77,7 @@ func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error)
 				return nil, errAbandonedGrant
 			}
 			return nil, err
-		case a.isUnavailable(err) && pause > 0:
+		case obstacleOf(err) == outage && pause > 0:
 			doubt.recordFailure(err)
 			if lockinfo.IsPause(err) && a.spec.Wait == 0 && quiet.delay == 0 {
 				quiet.showPause(err)
@@ -166,15 +166,6 @@ func (a *Attempt) awaitReport(ctx context.Context, run *recorder.Run) {
 		reachable = err == nil
 		retry.Sleep(ctx, connectBackoff.Jittered(failures))
 	}
-}
-
-// isUnavailable reports whether err says that Redis or the agent cannot be reached, or is not ready.
-func (a *Attempt) isUnavailable(err error) bool {
-	if err == nil || errors.Is(err, lockclient.ErrHeld) { // --exit-on-timeout may give that any code
-		return false
-	}
-	code, _ := exit.CodeOf(a.spec.acquireError(a.request.Name, err))
-	return code == exit.Unavailable
 }
 
 // A quietObserver tells the user of an outage only when it has lasted for delay. Under cron, any

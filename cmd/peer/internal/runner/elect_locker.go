@@ -8,7 +8,6 @@ import (
 	"os"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/sdnotify"
 	"github.com/peerhq/peer/internal/elector"
@@ -68,8 +67,8 @@ func (l electionLocker) Publish(ctx context.Context, name, node, text string, sl
 // handleError adds an exit code to an error of locks. If access was refused, it also has the pool
 // open a new Locker, in case the password has changed.
 func (l electionLocker) handleError(err error, locks *locker.Shared) error {
-	if errors.Is(err, lockclient.ErrHeld) { // a lock that candidates must share is held exclusively
-		return exit.WithCode(exit.Unavailable, err)
+	if errors.Is(err, lockclient.ErrHeld) { // see staysCandidate
+		return err
 	}
 	err = l.spec.acquireError(l.spec.Name, err)
 	l.lockers.ReopenIfRefused(err, locks)

@@ -5,11 +5,8 @@ package runner
 import (
 	"errors"
 	"fmt"
-	"net/http"
-	"strings"
 	"syscall"
 
-	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
@@ -57,22 +54,29 @@ func (s *Spec) acquireError(name string, err error) error {
 	case errors.Is(err, lockinfo.ErrGrantLost):
 		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: %w", s.Out.Name, err))
 	case errors.Is(err, lockclient.ErrNotReplicated):
-		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: %s was released again: %s", s.Out.Name, name, lockinfo.TrimOperation(err)))
+		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: %s was released again: %w", s.Out.Name, name, lockinfo.TrimOperation(err)))
 	case errors.Is(err, lockclient.ErrBadName), errors.Is(err, lockclient.ErrBadTTL):
 		return exit.Usagef("%v", lockinfo.TrimOperation(err))
 	}
 	return fmt.Errorf("%s: %w", s.Out.Name, err)
 }
 
-var errCannotRun = errors.New("cannot be run")
+var (
+	errCannotRun    = errors.New("cannot be run") // the system has refused to start COMMAND
+	errTooLateToRun = errors.New("cannot be run") // the lock was about to expire
+)
 
 // startError returns the error for a COMMAND that could not be started, with its exit code.
 func (s *Spec) startError(err error) error {
 	var se *guard.StartError
-	if errors.As(err, &se) {
-		return exit.WithCode(se.Code, fmt.Errorf("%s: COMMAND %s %w: %w", s.Out.Name, s.Args[0], errCannotRun, se.Err))
+	if !errors.As(err, &se) {
+		return fmt.Errorf("%s: %w", s.Out.Name, err)
 	}
-	return fmt.Errorf("%s: %w", s.Out.Name, err)
+	why := errCannotRun
+	if se.Code == exit.LockLost {
+		why = errTooLateToRun
+	}
+	return exit.WithCode(se.Code, fmt.Errorf("%s: COMMAND %s %w: %w", s.Out.Name, s.Args[0], why, se.Err))
 }
 
 // commandError returns the error for a COMMAND that has ended, with its exit code.
@@ -102,55 +106,4 @@ func (s *Spec) commandError(res guard.Result, err error) error {
 func interruptedAtTerminal(err error) bool {
 	var ec *exit.Error
 	return errors.As(err, &ec) && ec.FromKeyboard
-}
-
-// retryable reports whether to try again after err. If ran is true, err comes from running COMMAND,
-// and otherwise from waiting for its lock. It returns false for errors that the user must fix, and
-// after ^C.
-func retryable(err error, ran bool) bool {
-	code, _ := exit.CodeOf(err)
-	if !ran {
-		return code == exit.Unavailable || code == exit.Refused
-	}
-	cannotRun := errors.Is(err, errCannotRun) && code != exit.LockLost
-	return !interruptedAtTerminal(err) && !cannotRun
-}
-
-// staysCandidate reports whether `peer elect` continues after err, an error from waiting for a lock or
-// from publishing an entry. Apart from a signal, ^C and a leader's COMMAND that exits with 0, only
-// these errors end `peer elect --restart`. Each lasts until someone changes a setting or a program:
-//
-//   - 64: the command line is wrong, or the agent rejects the request as invalid.
-//   - 78: the settings or the credentials cannot be loaded when the candidate starts, the agent has no
-//     Redis, or other candidates use another number of slots or shards.
-//   - 77: the agent refuses to announce the candidate when it starts (see campaign).
-//   - 1: the agent rejects the request in another way, as one that is too old to know it does.
-//   - 126 and 127: COMMAND has never started, and its file is at fault (see isTransientStartError).
-func staysCandidate(err error) bool {
-	if retryable(err, false) {
-		return true
-	}
-	if problem, answered := errors.AsType[*api.Problem](err); answered {
-		return agentMayRecover(problem)
-	}
-	code, _ := exit.CodeOf(err)
-	_, isUsage := errors.AsType[exit.UsageError](err)
-	return code == exit.Failed && !isUsage // the cause is unknown, so it may pass
-}
-
-// agentMayRecover reports whether the agent blames its own state for p, rather than the request or its
-// settings.
-func agentMayRecover(p *api.Problem) bool {
-	return p.Status >= http.StatusInternalServerError && p.Kind() != api.KindNoRedis
-}
-
-// retryReason describes err, the reason for a retry, for a message to the user.
-func (s *Spec) retryReason(err error) string {
-	if err == nil {
-		return "COMMAND ended with 0"
-	}
-	if code, byCommand := exit.CodeOf(err); byCommand {
-		return fmt.Sprintf("COMMAND ended with %d", code)
-	}
-	return strings.TrimPrefix(err.Error(), s.Out.Name+": ") // Out.Note adds this prefix itself
 }

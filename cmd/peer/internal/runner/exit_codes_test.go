@@ -172,3 +172,39 @@ func TestCommandEndsACandidateOnlyIfRetryingCannotHelp(t *testing.T) {
 		checkCandidate(t, tt.err, spec.resultOf(tt.err).EndsCandidate, tt.needs)
 	}
 }
+
+func TestObstacleAgreesWithTheExitStatus(t *testing.T) {
+	redis := func(cause lockclient.Cause) error { return &lockclient.UnavailableError{Cause: cause, Err: io.EOF} }
+	for _, tt := range []struct {
+		err      error
+		want     obstacle
+		wantCode int
+	}{
+		{lockinfo.GrantLost(lockclient.ErrLost), outage, 69},
+		{lockclient.ErrNotReplicated, outage, 69},
+		{redis(lockclient.CauseTimeout), outage, 69},
+		{redis(lockclient.CauseNewPrimary), outage, 69},
+		{&locker.NoAgentError{Err: io.EOF}, outage, 69},
+		{&api.UnreachableError{Err: io.EOF}, outage, 69},
+		{agentProblem(api.KindRedis), outage, 69},
+		{agentProblem(api.KindStopping), outage, 69},
+		{agentProblem(api.KindTooManyLeases), outage, 69},
+		{settingsError(1), outage, 69},
+		{redis(lockclient.CausePassword), denial, 77},
+		{redis(lockclient.CausePermission), denial, 77},
+		{agentProblem(api.KindUnauthorized), denial, 77},
+		{agentProblem(api.KindNotAllowed), denial, 77},
+		{settingsError(0), otherObstacle, 78},
+		{agentProblem(api.KindNoRedis), otherObstacle, 78},
+		{agentProblem(api.KindInternal), otherObstacle, 1},
+		{&lockclient.HeldError{Cause: redis(lockclient.CauseTimeout)}, otherObstacle, 69}, // by --exit-on-timeout
+	} {
+		spec := candidateSpec()
+		spec.TimeoutExitCode = 69
+		converted := spec.acquireError("demo", tt.err)
+		code, _ := exit.CodeOf(converted)
+		if before, after := obstacleOf(tt.err), obstacleOf(converted); before != tt.want || after != tt.want || code != tt.wantCode {
+			t.Errorf("%q: obstacle %d, then %d with status %d; want %d and %d", tt.err, before, after, code, tt.want, tt.wantCode)
+		}
+	}
+}
