@@ -20,81 +20,125 @@ const consulShutdownTimeout = 250 * time.Millisecond
 func (a *Agent) parts(r resolved) []part {
 	metricsPort := &metricsPort{endpoint: a.endpoint}
 	return []part{
-		{start: startFunc(a.log.start), stop: stopFunc(a.log.stop)},
-		{start: startFunc(a.reloader.start)},
+		a.logPart(),
+		a.reloaderPart(),
 		// The listeners open first, so that a port in use is an error before the agent joins the
 		// cluster. The endpoint stops after the components below, so that it can tell clients that
 		// the agent is leaving. The metrics port stops last, so that its clients delay nothing else.
-		{start: metricsPort.listen, stop: metricsPort.close},
-		{start: func() error { return a.endpoint.listen(r) }, stop: a.endpoint.close},
-		{
-			start: startFunc(func() {
-				c := &a.cfg
-				a.registry = registry.Open(registry.Config{
-					Node: c.Name, SingleHost: c.singleHost(), Tags: c.Tags, Services: r.services,
-					DataDir: c.DataDir, FS: c.Seams.FS, Dial: c.Seams.CheckDial, Logger: a.logger, Replacements: a.membership.replacements,
-				})
-				c.DataDir = a.registry.DataDir()
-			}),
-			stop: func(context.Context) error { return a.registry.Close() },
-		},
-		{
-			start: func() error { return a.membership.start(a.cfg.cluster(r), a.registry, a.monitor.doctorReport) },
-			stop:  a.membership.stop, kill: a.membership.kill,
-		},
-		{
-			start: startFunc(func() { a.registry.Start(a.membership.cluster, a.membership.resolver); a.membership.outliers.Start() }),
-			stop:  stopFunc(func() { a.membership.outliers.Stop(); a.registry.Stop() }),
-			kill:  func() { a.membership.outliers.Stop(); a.registry.Kill() },
-		},
-		{
-			start: startFunc(func() { a.membership.recent.Start(a.membership.catalog) }),
-			stop:  stopFunc(func() { a.membership.recent.Stop() }),
-			kill:  func() { a.membership.recent.Kill() },
-		},
-		{start: func() error { return a.locks.start(a.logger, a.membership.feed) }, stop: a.locks.stop, kill: a.locks.abandon},
-		{start: startFunc(a.monitor.start), stop: stopFunc(a.monitor.stop)},
-		{start: a.dns.start, stop: a.dns.stop},
-		{
-			// The server for Consul's API stops before the agent leaves the cluster: otherwise
-			// clients that wait for a change would get a list without this host's services.
-			start: func() error { return a.startConsul(r) },
-			stop: func(ctx context.Context) error {
-				if a.consul == nil {
-					return nil
-				}
-				// An idle client must not use up the time for leaving the cluster.
-				ctx, cancel := context.WithTimeout(ctx, consulShutdownTimeout)
-				defer cancel()
-				_ = a.consul.Close(ctx) // on timeout it closes the remaining connections
-				return nil
-			},
-		},
-		{
-			start: func() error {
-				metrics := prometheus.Gatherers{a.monitor.newMetrics()}
-				if a.consul != nil {
-					metrics = append(metrics, a.consul.Metrics())
-				}
-				b := apiBackend{a.membership, a.monitor, a.reloader, a.log, a.lifecycle}
-				n := a.membership
-				return a.reloader.serve(a.consul, httpapi.Agent{
-					View: b, Host: b, Admin: b, Process: b, Metrics: metrics, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
-					StoreWarnings: a.registry.StoreWarnings, OwnerlessInstances: a.registry.OwnerlessInstances, ZoneTag: a.cfg.ZoneTag, ConsulAddr: a.consulAddr,
-					Picker: picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, Feed: n.feed,
-					History: historyBackend{a.locks.leases, a.locks.expected},
-					Elections: allElections{
-						registry.Elections{
-							Registry: a.registry, RequireJoined: n.requireJoined, Inspect: a.locks.inspector(), IsLeaving: a.lifecycle.leaveRequested.Load,
-						},
-						a.locks,
-					},
-					Answers: answersBackend{n.answers, n.requireJoined},
-				})
-			},
-		},
+		metricsPort.listenerPart(),
+		a.listenersPart(r),
+		a.storedServicesPart(r),
+		a.gossipPart(r),
+		a.healthChecksPart(),
+		a.rotationMemoryPart(),
+		a.locksPart(),
+		a.monitorPart(),
+		a.dnsPart(),
+		// The server for Consul's API stops before the agent leaves the cluster: otherwise
+		// clients that wait for a change would get a list without this host's services.
+		a.consulPart(r),
+		{start: a.serveAPI},
 		{start: metricsPort.serve},
 	}
+}
+
+func (a *Agent) logPart() part {
+	return part{start: startFunc(a.log.start), stop: stopFunc(a.log.stop)}
+}
+
+func (a *Agent) reloaderPart() part { return part{start: startFunc(a.reloader.start)} }
+
+func (m *metricsPort) listenerPart() part { return part{start: m.listen, stop: m.close} }
+
+func (a *Agent) listenersPart(r resolved) part {
+	return part{start: func() error { return a.endpoint.listen(r) }, stop: a.endpoint.close}
+}
+
+func (a *Agent) storedServicesPart(r resolved) part {
+	open := func() {
+		c := &a.cfg
+		a.registry = registry.Open(registry.Config{
+			Node: c.Name, SingleHost: c.singleHost(), Tags: c.Tags, Services: r.services,
+			DataDir: c.DataDir, FS: c.Seams.FS, Dial: c.Seams.CheckDial, Logger: a.logger, Replacements: a.membership.replacements,
+		})
+		c.DataDir = a.registry.DataDir()
+	}
+	return part{start: startFunc(open), stop: func(context.Context) error { return a.registry.Close() }}
+}
+
+func (a *Agent) gossipPart(r resolved) part {
+	return part{
+		start: func() error { return a.membership.start(a.cfg.cluster(r), a.registry, a.monitor.doctorReport) },
+		stop:  a.membership.stop,
+		kill:  a.membership.kill,
+	}
+}
+
+// healthChecksPart also publishes the services, and detects outliers.
+func (a *Agent) healthChecksPart() part {
+	m := a.membership
+	return part{
+		start: startFunc(func() { a.registry.Start(m.cluster, m.resolver); m.outliers.Start() }),
+		stop:  stopFunc(func() { m.outliers.Stop(); a.registry.Stop() }),
+		kill:  func() { m.outliers.Stop(); a.registry.Kill() },
+	}
+}
+
+func (a *Agent) rotationMemoryPart() part {
+	m := a.membership
+	return part{
+		start: startFunc(func() { m.recent.Start(m.catalog) }),
+		stop:  stopFunc(func() { m.recent.Stop() }),
+		kill:  func() { m.recent.Kill() },
+	}
+}
+
+func (a *Agent) locksPart() part {
+	return part{start: func() error { return a.locks.start(a.logger, a.membership.feed) }, stop: a.locks.stop, kill: a.locks.abandon}
+}
+
+func (a *Agent) monitorPart() part {
+	return part{start: startFunc(a.monitor.start), stop: stopFunc(a.monitor.stop)}
+}
+
+func (a *Agent) dnsPart() part { return part{start: a.dns.start, stop: a.dns.stop} }
+
+func (a *Agent) consulPart(r resolved) part {
+	return part{start: func() error { return a.startConsul(r) }, stop: a.stopConsul}
+}
+
+func (a *Agent) stopConsul(ctx context.Context) error {
+	if a.consul == nil {
+		return nil
+	}
+	// An idle client must not use up the time for leaving the cluster.
+	ctx, cancel := context.WithTimeout(ctx, consulShutdownTimeout)
+	defer cancel()
+	_ = a.consul.Close(ctx) // on timeout it closes the remaining connections
+	return nil
+}
+
+// serveAPI begins to serve HTTP requests on the open listeners.
+func (a *Agent) serveAPI() error {
+	metrics := prometheus.Gatherers{a.monitor.newMetrics()}
+	if a.consul != nil {
+		metrics = append(metrics, a.consul.Metrics())
+	}
+	b := apiBackend{a.membership, a.monitor, a.reloader, a.log, a.lifecycle}
+	n := a.membership
+	return a.reloader.serve(a.consul, httpapi.Agent{
+		View: b, Host: b, Admin: b, Process: b, Metrics: metrics, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
+		StoreWarnings: a.registry.StoreWarnings, OwnerlessInstances: a.registry.OwnerlessInstances, ZoneTag: a.cfg.ZoneTag, ConsulAddr: a.consulAddr,
+		Picker: picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, Feed: n.feed,
+		History: historyBackend{a.locks.leases, a.locks.expected},
+		Elections: allElections{
+			registry.Elections{
+				Registry: a.registry, RequireJoined: n.requireJoined, Inspect: a.locks.inspector(), IsLeaving: a.lifecycle.leaveRequested.Load,
+			},
+			a.locks,
+		},
+		Answers: answersBackend{n.answers, n.requireJoined},
+	})
 }
 
 // apiBackend combines the components whose methods serve the HTTP requests about the
