@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"os/signal"
 	"syscall"
 	"time"
 
@@ -181,8 +182,7 @@ func runRedisAdmin(inv *invocation, nextStep string, run func(context.Context, *
 	if err != nil {
 		return err
 	}
-	// The change in progress is completed after a signal, even if the terminal has gone away.
-	ctx, stop := signalContext(inv, syscall.SIGHUP, syscall.SIGPIPE)
+	ctx, stop := redisAdminContext(inv)
 	defer stop()
 	result, runErr := run(ctx, admin)
 	inv.Warn(result.Warnings)
@@ -208,6 +208,19 @@ func runRedisAdmin(inv *invocation, nextStep string, run func(context.Context, *
 		say(nextStep)
 	}
 	return nil
+}
+
+// redisAdminContext catches signals, so that the change in progress is completed even if the terminal has gone
+// away. SIGPIPE does not cancel the context: Go also reports it for a write to a connection that Redis has
+// closed, as it does in every switch.
+func redisAdminContext(parent context.Context) (ctx context.Context, stop func()) {
+	sigpipe := make(chan os.Signal, 1)
+	signal.Notify(sigpipe, syscall.SIGPIPE)
+	ctx, cancel := signalContext(parent, syscall.SIGHUP)
+	return ctx, func() {
+		cancel()
+		signal.Stop(sigpipe)
+	}
 }
 
 func redisAdminConfig(inv *invocation) (redisadmin.Config, error) {
