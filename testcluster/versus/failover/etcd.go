@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"strings"
+	"syscall"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -94,7 +96,7 @@ func (s *site) etcdPair(host int) pair {
 }
 
 // leadWithEtcd waits for the leader's lock on this host's server, and runs command until the session ends.
-// `etcdctl lock` would keep it running.
+// `etcdctl lock` would keep it running. After SIGTERM, it kills command and releases the lock.
 func leadWithEtcd(command []string) error {
 	client, err := dialEtcd("127.0.0.1")
 	if err != nil {
@@ -108,5 +110,7 @@ func leadWithEtcd(command []string) error {
 	if err := concurrency.NewMutex(session, "job").Lock(session.Ctx()); err != nil {
 		return errors.Join(err, session.Close())
 	}
-	return errors.Join(exec.CommandContext(session.Ctx(), command[0], command[1:]...).Run(), session.Close())
+	ctx, stop := signal.NotifyContext(session.Ctx(), syscall.SIGTERM)
+	defer stop()
+	return errors.Join(exec.CommandContext(ctx, command[0], command[1:]...).Run(), session.Close())
 }

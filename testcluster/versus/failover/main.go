@@ -1,11 +1,11 @@
 //go:build linux
 
 // Command failover measures locks that are meant to survive the loss of one of three servers: what a
-// free lock costs, and what happens to a leader when the host of the primary fails.
+// free lock costs, and what happens to a leader when the host of the primary fails or reboots.
 //
-//	failover [-n ROUNDS] [-only cost|faults]
+//	failover [-n ROUNDS] [-only cost|faults|reboots]
 //
-// cost.go and faults.go describe the two tables. The command runs in network and PID namespaces of its
+// cost.go, faults.go and reboot.go describe the tables. The command runs in network and PID namespaces of its
 // own, so it needs root, ip and unshare. peer, redis-server, redis-cli and consul must be on the PATH.
 // It builds etcd itself.
 package main
@@ -24,14 +24,14 @@ import (
 
 func main() {
 	rounds := flag.Int("n", 3, "rounds; a cell is their median")
-	only := flag.String("only", "", "print only this `table`: cost or faults")
+	only := flag.String("only", "", "print only this `table`: cost, faults or reboots")
 	lead := flag.Bool("lead", false, "for internal use: be an etcd candidate that runs the arguments")
 	flag.Parse()
 	if *lead {
 		log.Fatal(leadWithEtcd(flag.Args()))
 	}
-	if *rounds < 1 || !slices.Contains([]string{"", "cost", "faults"}, *only) {
-		log.Fatal("want -n of at least 1, and -only cost or -only faults")
+	if *rounds < 1 || !slices.Contains([]string{"", "cost", "faults", "reboots"}, *only) {
+		log.Fatal("want -n of at least 1, and -only cost, faults or reboots")
 	}
 	for _, program := range []string{"peer", "redis-server", "redis-cli", "consul"} {
 		if _, err := exec.LookPath(program); err != nil {
@@ -45,11 +45,15 @@ func main() {
 		log.Fatal(enterNamespaces())
 	}
 	err := shell("mount -t tmpfs none /run; ip link set lo up")
-	if err == nil && *only != "faults" {
+	wants := func(table string) bool { return *only == "" || *only == table }
+	if err == nil && wants("cost") {
 		err = compareCosts(context.Background(), *rounds)
 	}
-	if err == nil && *only != "cost" {
+	if err == nil && wants("faults") {
 		err = compareFaults(*rounds)
+	}
+	if err == nil && wants("reboots") {
+		err = compareReboots(*rounds)
 	}
 	if err != nil {
 		log.Fatal(err)

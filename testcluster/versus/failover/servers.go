@@ -36,15 +36,17 @@ func (s *site) startSentinels() (url string) {
 		sentinel monitor main %s %d 2
 		sentinel down-after-milliseconds main 5000
 		sentinel failover-timeout main 10000`, s.ip(0), redisPort)
-	var hosts []string
 	for host := range hostCount {
 		s.start(host, "echo '"+config+"' >sentinel.conf; exec redis-server sentinel.conf --sentinel")
-		hosts = append(hosts, s.ip(host))
 	}
-	for _, ip := range hosts {
-		s.awaitScript("redis-cli -h " + ip + " -p 26379 INFO sentinel | grep -q slaves=2,sentinels=3")
+	for host := range hostCount {
+		s.awaitScript("redis-cli -h " + s.ip(host) + " -p 26379 INFO sentinel | grep -q slaves=2,sentinels=3")
 	}
-	return "redis+sentinel://" + strings.Join(hosts, ",") + "/main"
+	return s.sentinelURL()
+}
+
+func (s *site) sentinelURL() string {
+	return fmt.Sprintf("redis+sentinel://%s,%s,%s/main", s.ip(0), s.ip(1), s.ip(2))
 }
 
 // startIndependent starts a Redis without replicas on each host, and returns their addresses.
