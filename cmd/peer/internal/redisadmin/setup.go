@@ -81,7 +81,7 @@ func (s *setup) planUnlisted() plan {
 }
 
 func (s *setup) checkSettings() error {
-	const byHand = ": configure the servers yourself, as `peer help redis` and `peer help security` describe"
+	const byHand = ": configure the servers yourself, as \"Sentinel with TLS or ACL users\" in `peer help redis` describes"
 	switch want := s.want; {
 	case want.usesTLS:
 		return unsupported("this command does not set up TLS" + byHand)
