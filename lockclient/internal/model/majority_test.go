@@ -535,7 +535,7 @@ func searchTrio(budget trioBudget, flaw trioFlaw) *trioSearch {
 	for at := 0; at < len(visits) && m.violation == ""; at++ {
 		for i, step := range steps {
 			next = visits[at].state
-			isNew := step.apply(&next) && next != visits[at].state && !seen[next]
+			isNew := step.apply(&next) && next != visits[at].state && !(budget.switches > 0 && m.isNeedless(&next)) && !seen[next]
 			if isNew || m.violation != "" {
 				seen[next] = true
 				visits = append(visits, visit{next, int32(at), int32(i)})

@@ -89,6 +89,31 @@ func (m *trioSearch) importTerm(s *trioState, v int8) bool {
 	return m.replicate(s, old)
 }
 
+// isNeedless reports whether a search with a switch may leave s out, which it must to fit in memory. Either s is
+// the mirror image of another state, or the switch can no longer transfer the term. It is then an ordinary
+// failover, which TestMajorityModelHoldsThroughLongerRuns covers.
+func (m *trioSearch) isNeedless(s *trioState) bool {
+	t := &s.transfer
+	wasPromoted := false
+	for i, server := range s.servers {
+		if server.hold.fence == 1 && server.hold.holder == 2 { // let client 1 be first
+			return true
+		}
+		wasPromoted = wasPromoted || t.servers[i].history >= straightTo
+	}
+	switch {
+	case t.old == 0:
+		return false
+	case t.synced:
+		return true
+	case t.old == 1 && t.servers[2].history == straightTo+2 && s.servers[1].follows == 0: // let B be promoted first
+		return true
+	case m.flaw == flawCrookedMajority, m.flaw == flawThirdPrimary:
+		return false
+	}
+	return t.servers[t.old-1].history == otherHistory || !wasPromoted && s.budget.faults == 0
+}
+
 func (t *trioTransfer) recordWrite(v int8) {
 	for i := range t.servers {
 		if t.isOldPrimary(v) && int8(i) != v {
