@@ -8,7 +8,8 @@ import (
 
 // sentTo returns the commands that p sends to the server with this label, with a line for each change.
 func sentTo(p plan, label string) string {
-	text := "\n"
+	var text strings.Builder
+	text.WriteString("\n")
 	for _, c := range p.changes {
 		if c.Server != label {
 			continue
@@ -17,9 +18,9 @@ func sentTo(p plan, label string) string {
 		for _, args := range c.commands {
 			commands = append(commands, strings.TrimSpace(fmt.Sprintln(args...)))
 		}
-		text += strings.Join(commands, "; ") + "\n"
+		text.WriteString(strings.Join(commands, "; ") + "\n")
 	}
-	return strings.NewReplacer(hashRule("old"), "#old", hashRule("new"), "#new").Replace(text)
+	return strings.NewReplacer(hashRule("old"), "#old", hashRule("new"), "#new").Replace(text.String())
 }
 
 func TestPlansSendTheseCommands(t *testing.T) {
@@ -91,12 +92,12 @@ func TestCommandsEndBySavingTheSentinels(t *testing.T) {
 		"setup":    {planSetup(s.report(), s.want), "sentinel-b "},
 		"password": {planPassword(s.report(), s.want), "sentinel-a sentinel-b sentinel-c "},
 	} {
-		var got string
+		var got strings.Builder
 		for _, n := range tt.plan.mustSave {
-			got += n.label + " "
+			got.WriteString(n.label + " ")
 		}
-		if got != tt.want {
-			t.Errorf("%s saves %q, want %q", name, got, tt.want)
+		if got.String() != tt.want {
+			t.Errorf("%s saves %q, want %q", name, got.String(), tt.want)
 		}
 	}
 }

@@ -78,11 +78,11 @@ func (c *fakeCluster) info(addr string) string {
 	if !isPrimary {
 		return infoReply("%s %s role:slave master_link_status:up", common, ids)
 	}
-	var listed string
+	var listed strings.Builder
 	for i, replica := range c.replicas() {
-		listed += fmt.Sprintf(" slave%d:ip=%s,port=6379,state=online,offset=%d,lag=0", i, hostOf(replica), c.offsetOf(replica))
+		fmt.Fprintf(&listed, " slave%d:ip=%s,port=6379,state=online,offset=%d,lag=0", i, hostOf(replica), c.offsetOf(replica))
 	}
-	return infoReply("%s %s role:master %s", common, ids, listed)
+	return infoReply("%s %s role:master %s", common, ids, listed.String())
 }
 
 func (c *fakeCluster) answerAsSentinel(args []string) string {
