@@ -21,7 +21,7 @@ var searchesErrorText = regexp.MustCompile(`strings\.(Contains|Index|Has\w+|Cut\
 // errorTextExempt lists the files that may match the text of an error, each with the reason.
 var errorTextExempt = map[string]string{
 	"agent/internal/text/jsonerror.go":       "encoding/json has no type for these errors",
-	"cmd/peer/internal/runner/exit_codes.go": "it only avoids printing the name of the command twice",
+	"cmd/peer/internal/runner/retries.go": "it only avoids printing the name of the command twice",
 }
 
 // Code must act on an error's type rather than its text, so that rewording an error never changes

@@ -23,8 +23,8 @@ func TestRefusedLoginIsReportedWithinAMinuteButAnOutageIsNot(t *testing.T) {
 		}
 		network := memnet.New(1, memnet.Link{Latency: time.Millisecond})
 		redis := testredis.StartSimulated(t, network.Host("10.0.0.1"))
-		redis.Mini().RequireAuth("old")
-		store("old")
+		redis.Mini().RequireAuth("new")
+		store("new")
 		checker := login.Start(lockclient.Config{URL: "redis://" + redis.Addr(), PasswordFile: file, Dial: network.Host("10.0.0.2").DialContext})
 		defer checker.Close()
 		for _, step := range []struct {
@@ -33,8 +33,8 @@ func TestRefusedLoginIsReportedWithinAMinuteButAnOutageIsNot(t *testing.T) {
 			wantCode string
 		}{
 			{"the password is right", func() {}, ""},
-			{"Redis has a new password", func() { redis.Mini().RequireAuth("new") }, "redis_password"},
-			{"the file has it too", func() { store("new") }, ""},
+			{"the file has an old password", func() { store("old") }, "redis_password"},
+			{"the file is corrected", func() { store("new") }, ""},
 			{"the file is gone", func() { _ = os.Remove(file) }, "redis_password"},
 			{"the file is back, and Redis is down", func() { store("new"); redis.Cut() }, ""},
 		} {
