@@ -217,6 +217,7 @@ func sentinelScript(t *testing.T, sentinel *locktest.Server) string {
 	t.Helper()
 	sentinel.Await("run_id:", "SENTINEL", "INFO-CACHE", "main")
 	command := strings.TrimSpace(stepsIn(t, "redis.md", "Planned maintenance", 3)[0])
+	command = strings.TrimSuffix(command, " --until-safe") // all servers share this host, so it is never safe to stop
 	return fmt.Sprintf("PEER_CONFIG=/dev/null PEER_REDIS_URL=redis+sentinel://%s/main %s --wait 20s 2>&1 && echo Switched",
 		sentinel.Addr, strings.Replace(command, "peer", testenv.Binary(t), 1))
 }

@@ -208,11 +208,17 @@ func TestRebootRecipePutsTheHostBackInRotation(t *testing.T) {
 		}
 		return strings.Contains(peerOutput(t, a, "members", "-o", "template={{.draining}}"), "true")
 	}
-	boot(indentedBlock(t, "leaders", "reboot"))
+	page, _ := manual.Page("start")
+	_, recipe, _ := strings.Cut(page, "Reboot the hosts")
+	lines := regexp.MustCompile(`(?m)^peer \w*drain.*`).FindAllString(recipe, -1)
+	if len(lines) != 2 {
+		t.Fatalf("the reboot recipe of start.md has the lines %q, want a drain and an undrain", lines)
+	}
+	boot(strings.Replace(lines[0], "peer redis switch --until-safe && ", "", 1)) // as the page says without Sentinel
 	if !boot("true") {
 		t.Error("the host is in rotation after the reboot, want it drained")
 	}
-	if boot(indentedBlock(t, "leaders", "undrain")) {
+	if boot(lines[1]) {
 		t.Error("the host is drained after the last step, want it in rotation")
 	}
 }
