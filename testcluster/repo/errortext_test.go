@@ -20,7 +20,7 @@ var searchesErrorText = regexp.MustCompile(`strings\.(Contains|Index|Has\w+|Cut\
 
 // errorTextExempt lists the files that may match the text of an error, each with the reason.
 var errorTextExempt = map[string]string{
-	"agent/internal/text/jsonerror.go":       "encoding/json has no type for these errors",
+	"agent/internal/text/jsonerror.go":    "encoding/json has no type for these errors",
 	"cmd/peer/internal/runner/retries.go": "it only avoids printing the name of the command twice",
 }
 
