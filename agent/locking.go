@@ -60,7 +60,7 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	if err != nil {
 		return err
 	}
-	lk.login = login.Start(lk.cfg.locks())
+	lk.login = login.Start(lk.client)
 	lk.finder = election.NewFinder(lk.list)
 	lk.expected = expected.NewReader(func(ctx context.Context) (expected.Snapshot, error) { return expected.Read(ctx, lk.client) })
 	lk.leases = leases.New(leases.Config{

@@ -466,6 +466,30 @@ func ExampleExamine() {
 	// Output: the same Redis: true <nil>
 }
 
+// A running program learns that it has missed a change of the password, before it has to reconnect.
+func ExampleClient_CheckLogin() {
+	server := miniredis.NewMiniRedis()
+	if err := server.Start(); err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer server.Close()
+	server.RequireAuth("new")
+
+	client, err := lockclient.Start(lockclient.Config{URL: "redis://:old@" + server.Addr()})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer client.Close()
+
+	err = client.CheckLogin(context.Background())
+	if u, ok := errors.AsType[*lockclient.UnavailableError](err); ok && u.Cause == lockclient.CausePassword {
+		fmt.Println("Redis refuses the password")
+	}
+	// Output: Redis refuses the password
+}
+
 // Two programs see the same locks if their keyspaces are equal.
 func ExampleConfig_Keyspace() {
 	cfg := lockclient.Config{URL: "redis://user:secret@10.0.0.9/2", Prefix: "staging:"}

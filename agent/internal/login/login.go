@@ -1,8 +1,7 @@
 // Package login checks that Redis accepts new connections from this host. An agent's own connections outlive a
 // change of password or certificate, so its locks keep working while every new command on the host fails.
 //
-// The check uses a client of its own, which takes no lock. It reports only refusals: the agent's client reports
-// outages.
+// It reports only refusals: the agent's client reports outages.
 package login
 
 import (
@@ -35,15 +34,13 @@ type Checker struct {
 	refusal atomic.Pointer[api.Warning]
 }
 
-// Start returns a running Checker for the Redis and the credentials in cfg.
-func Start(cfg lockclient.Config) *Checker {
-	cfg.MajorityOf = 0 // the check needs no term
-	cfg.Rand = nil     // a seeded source belongs to the agent's client
+// Start returns a running Checker for the Redis and the credentials of client.
+func Start(client *lockclient.Client) *Checker {
 	ctx, stop := context.WithCancel(context.Background())
 	c := &Checker{stop: stop}
 	c.running.Go(func() {
 		for retry.Sleep(ctx, interval) {
-			c.refusal.Store(check(ctx, cfg))
+			c.refusal.Store(check(ctx, client))
 		}
 	})
 	return c
@@ -65,20 +62,10 @@ func (c *Checker) Refusal() (api.Warning, bool) {
 
 const consequence = "so new commands here cannot use Redis, and this agent cannot once it reconnects: "
 
-func check(ctx context.Context, cfg lockclient.Config) *api.Warning {
-	client, err := lockclient.Start(cfg)
-	if err != nil { // the settings were valid when the agent started, so a file has changed
-		return &api.Warning{
-			Code: warning.RedisPassword, Text: "the agent cannot read its credentials for Redis, so it would miss a change: " + text.OneLine(err),
-			Fix: "restore that file, and make it readable for the agent's user",
-		}
-	}
-	defer client.Abandon()
-	defer context.AfterFunc(ctx, client.Abandon)() // a read from a silent server must not delay Close
+func check(ctx context.Context, client *lockclient.Client) *api.Warning {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	_, err = client.Inspect(ctx, "peer doctor")
-	u, ok := errors.AsType[*lockclient.UnavailableError](err)
+	u, ok := errors.AsType[*lockclient.UnavailableError](client.CheckLogin(ctx))
 	if !ok || !slices.Contains([]lockclient.Cause{lockclient.CausePassword, lockclient.CauseTLS}, u.Cause) {
 		return nil
 	}

@@ -25,7 +25,12 @@ func TestRefusedLoginIsReportedWithinAMinuteButAnOutageIsNot(t *testing.T) {
 		redis := testredis.StartSimulated(t, network.Host("10.0.0.1"))
 		redis.Mini().RequireAuth("new")
 		store("new")
-		checker := login.Start(lockclient.Config{URL: "redis://" + redis.Addr(), PasswordFile: file, Dial: network.Host("10.0.0.2").DialContext})
+		client, err := lockclient.Start(lockclient.Config{URL: "redis://" + redis.Addr(), PasswordFile: file, Dial: network.Host("10.0.0.2").DialContext})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer client.Close()
+		checker := login.Start(client)
 		defer checker.Close()
 		for _, step := range []struct {
 			name     string
@@ -35,7 +40,8 @@ func TestRefusedLoginIsReportedWithinAMinuteButAnOutageIsNot(t *testing.T) {
 			{"the password is right", func() {}, ""},
 			{"the file has an old password", func() { store("old") }, "redis_password"},
 			{"the file is corrected", func() { store("new") }, ""},
-			{"the file is gone", func() { _ = os.Remove(file) }, "redis_password"},
+			{"the file is gone, and its last password is right", func() { _ = os.Remove(file) }, ""},
+			{"the file is gone, and its last password is old", func() { store("old"); time.Sleep(time.Minute); _ = os.Remove(file) }, "redis_password"},
 			{"the file is back, and Redis is down", func() { store("new"); redis.Cut() }, ""},
 		} {
 			step.change()
