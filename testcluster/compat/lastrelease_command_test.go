@@ -61,7 +61,18 @@ var ciTests = []string{
 
 // patches fix flaky tests in the release. The failures are intermittent, so a patch, unlike an
 // accepted difference, does not need a test that fails without it.
-var patches []edit
+var patches = []edit{
+	// If a ^C arrives between its prompt and its read, bash prints no new prompt until the next key.
+	{commandDir + "/terminal_interrupt_test.go", `testcluster/slow"`, `testcluster/slow"; "github.com/peerhq/peer/testcluster/testenv"`},
+	{commandDir + "/terminal_interrupt_test.go", `s.enter("sleep 0.5\n") // the guard starts its witness meanwhile
+	s.expect("inner> ")`, `shell := filepath.Join(t.TempDir(), "shell")
+	s.enter("ln -s /proc/$$ " + shell + "; sleep 0.5\n")
+	s.expect("inner> ")
+	testenv.Eventually(t, "bash waits for input", func() bool {
+		stat, _ := os.ReadFile(shell + "/stat")
+		return strings.Contains(string(stat), "(bash) S ")
+	})`},
+}
 
 // TestLastReleaseCommandTestsStillPass runs the last release's scripts, and its tests of lock, elect and
 // watch, against the binary of this tree. The agents and lock clients that those tests start in

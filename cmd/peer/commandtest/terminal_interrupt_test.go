@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testenv"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -75,8 +76,14 @@ func TestScriptContinuesAfterAnInterruptThatWasNotForIt(t *testing.T) {
 	s.enter("dash script\n")
 	s.expect("killed=3")
 	s.expect("inner> ")
-	s.enter("sleep 0.5\n") // the guard starts its witness meanwhile
+	shell := filepath.Join(t.TempDir(), "shell")
+	s.enter("ln -s /proc/$$ " + shell + "; sleep 0.5\n") // the guard starts its witness meanwhile
 	s.expect("inner> ")
+	// If a ^C arrives between its prompt and its read, bash prints no new prompt until the next key.
+	testenv.Eventually(t, "bash waits for input", func() bool {
+		stat, _ := os.ReadFile(shell + "/stat")
+		return strings.Contains(string(stat), "(bash) S ")
+	})
 	s.enter(keyInterrupt)
 	s.expect("inner> ")
 	s.enter("sleep 0.5; exit 4\n") // the guard sees the ^C while the shell exists
