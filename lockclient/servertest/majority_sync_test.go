@@ -2,6 +2,7 @@ package servertest_test
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -18,9 +19,22 @@ func (h *redisHost) stat(name string) string {
 	return h.admin.InfoMap(h.t.Context(), "stats").Item("Stats", name)
 }
 
+// A withdrawingError is the error of a request that may still be in Redis.
+type withdrawingError interface {
+	error
+	AwaitWithdrawal(context.Context)
+}
+
 // takeAndRelease returns the error of TryAcquire, or else that of Release.
 func takeAndRelease(t *testing.T, c *lockclient.Client) error {
 	l, err := c.TryAcquire(t.Context(), "free")
+	// Redis may have granted a request before the client finds the pause. The client withdraws it in the
+	// background, and a test that skips the pause must not overtake that.
+	if u, ok := errors.AsType[*lockclient.UnavailableError](err); ok && u.Cause == lockclient.CauseNewPrimary {
+		if failed, ok := errors.AsType[withdrawingError](err); ok {
+			failed.AwaitWithdrawal(t.Context())
+		}
+	}
 	if err != nil {
 		return err
 	}
