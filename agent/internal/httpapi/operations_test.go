@@ -146,7 +146,7 @@ var operations = map[string]operation{
 	},
 	"POST /v1/locks/{name}/renew": {
 		id: "renewLock", summary: "Renew a lease for its full time to live", body: api.LeaseRequest{}, answer: api.Lease{},
-		more:  "After the agent has restarted, this request also resumes a resumable lease or hold, for the same user and with the same fence.",
+		more:  "After the agent has restarted, this request also resumes a lease or a resumable hold, for the same user and with the same fence.",
 		fails: lockErrorKinds(api.KindNoLease, api.KindLockLost, api.KindStopping),
 	},
 	"DELETE /v1/locks/{name}": {

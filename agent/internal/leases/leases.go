@@ -95,6 +95,7 @@ type liveLease struct {
 	user    access.User
 	ttl     time.Duration
 	shared  bool   // the lock is a shared lock or a semaphore
+	resumed bool   // it was recovered from Redis, and serves only its user
 	unwatch func() // stops watching the client's process
 
 	streamed      bool        // the agent renews the lock while the client's connection is open
@@ -228,7 +229,7 @@ func (t *Table) newLeaseID(u access.User, q lockRequest) (id string, opts []lock
 	if !q.resumable {
 		return id, nil, nil
 	}
-	id = resumablePrefix + id
+	id = resumableID(id, q)
 	return id, []lockclient.Option{lockclient.Resumable(secretOf(id, u))}, nil
 }
 
@@ -362,7 +363,7 @@ func (t *Table) findLease(name string, r api.LeaseRequest) (*liveLease, endedLea
 		return nil, e, nil
 	}
 	return nil, endedLease{}, api.KindNoLease.Problem(fmt.Sprintf("this agent has no such lease for lock %q", name),
-		"send the lease to the agent that it came from, with the same lock name; an agent that stops forgets its leases unless they are resumable, and their locks expire")
+		"send the lease to the agent that it came from, with the same lock name; an agent that stops forgets the lease of a …/hold that is not resumable")
 }
 
 // renew extends a lease to its full TTL from now.

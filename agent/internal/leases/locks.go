@@ -63,6 +63,7 @@ func (t *Table) AcquireLock(ctx context.Context, name string, r api.LockRequest)
 	if err := t.authorize(ctx, name); err != nil {
 		return api.Lease{}, err
 	}
+	q.resumable = true
 	return t.acquire(ctx, name, q)
 }
 

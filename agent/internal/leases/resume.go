@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
@@ -20,15 +21,44 @@ import (
 // connection, so that the lock stays held while any of them runs. They could not inherit a new
 // connection, so none is used.
 
-// resumablePrefix starts the id of a resumable lease. It is not a hex digit, so no
-// other id starts with it.
+// resumablePrefix starts the id of a lease whose request had the field resumable. An agent of v0.17.0
+// resumes only those. Other ids have only hex digits, which shell clients rely on.
 const resumablePrefix = "r"
+
+// atLeastDigits is the length of the hex number that ends the id of a resumable lease. It is the
+// lock's minimum hold time in milliseconds. Redis stores only the resulting expiry, which a release
+// after a restart would otherwise cut short.
+const atLeastDigits = 8
+
+// resumableIDLength is the length of a resumable lease's id without resumablePrefix.
+const resumableIDLength = 2*leaseIDBytes + atLeastDigits
 
 // finalRenewalTimeout bounds the last renewal of a resumable lock when the agent stops. It is
 // shorter than closeTimeout, so that the renewal ends before Close stops waiting.
 const finalRenewalTimeout = time.Second
 
-func isResumable(id string) bool { return strings.HasPrefix(id, resumablePrefix) }
+func isResumable(id string) bool {
+	return strings.HasPrefix(id, resumablePrefix) || len(id) == resumableIDLength
+}
+
+// resumableID returns the id of a resumable lease for q.
+func resumableID(random string, q lockRequest) string {
+	id := fmt.Sprintf("%s%0*x", random, atLeastDigits, q.atLeast.Milliseconds())
+	if q.prefixed {
+		return resumablePrefix + id
+	}
+	return id
+}
+
+// atLeastOf returns the minimum hold time in a resumableID, or 0 for any other id.
+func atLeastOf(id string) time.Duration {
+	id = strings.TrimPrefix(id, resumablePrefix)
+	if len(id) != resumableIDLength {
+		return 0
+	}
+	ms, _ := strconv.ParseUint(id[len(id)-atLeastDigits:], 16, 32)
+	return time.Duration(ms) * time.Millisecond
+}
 
 // secretOf returns the secret that proves ownership of a resumable lock in Redis. Its
 // format must stay stable, because later versions of the agent derive it again.
@@ -53,7 +83,7 @@ func (t *Table) findOrResume(ctx context.Context, name string, r api.LeaseReques
 	unknown := isProblem && p.Kind() == api.KindNoLease
 	moved := mayHaveMoved(r.Lease, e.err)
 	switch {
-	case l != nil && l.user.UID != u.UID:
+	case l != nil && l.resumed && l.user.UID != u.UID:
 		return nil, endedLease{}, false, notResumedProblem(name)
 	case !unknown && !moved && !errors.Is(e.err, lockclient.ErrClosed):
 		return l, e, false, err
@@ -112,7 +142,9 @@ func (t *Table) resume(ctx context.Context, name, id string, u access.User) erro
 	}
 	l.DisableAutoRenew()
 	shared := l.AtLeast(0) != nil // sends no request, and fails only for a shared lock
-	t.trackLease(id, &liveLease{Lock: l, user: u, ttl: l.TTL(), shared: shared, unwatch: func() {}, outcome: new(outcome)})
+	// Redis has stored the minimum hold time before, so a failure here does not matter.
+	_ = setAtLeast(ctx, l, atLeastOf(id))
+	t.trackLease(id, &liveLease{Lock: l, user: u, ttl: l.TTL(), shared: shared, resumed: true, unwatch: func() {}, outcome: new(outcome)})
 	t.logger.Debug("lease resumed", "lock", name, "fence", l.Fence())
 	return nil
 }

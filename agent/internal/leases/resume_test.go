@@ -43,6 +43,46 @@ func TestLeaseMovesToTheAgentThatResumesIt(t *testing.T) {
 	})
 }
 
+// The request has no option for it, and the release comes without at_least_ms.
+func TestLeaseAndItsMinimumHoldTimeSurviveARestartByDefault(t *testing.T) {
+	withFixture(t, func(t *testing.T, w *fixture) {
+		ctx := t.Context()
+		restarted := New(Config{Locks: w.other, User: w.table.userOf, Logger: hclog.NewNullLogger()})
+		defer restarted.Close()
+		for name, atLeast := range map[string]time.Duration{"plain": 0, "periodic": time.Hour} {
+			lease, err := w.table.AcquireLock(ctx, name, api.LockRequest{AtLeastMS: new(atLeast.Milliseconds())})
+			if err != nil {
+				t.Fatal(err)
+			}
+			request := api.LeaseRequest{Lease: lease.Lease}
+			if renewed, err := restarted.RenewLock(ctx, name, request); err != nil || renewed.Fence != lease.Fence {
+				t.Errorf("%s: renewal = %+v, %v; want the original fencing token", name, renewed, err)
+			}
+			if _, err := restarted.ReleaseLock(ctx, name, request); err != nil {
+				t.Errorf("%s: release = %v, want nil", name, err)
+			}
+			_, err = restarted.Lock(ctx, name)
+			if taken := err == nil; taken != (atLeast > 0) {
+				t.Errorf("%s: taken after the release = %v, want %v", name, taken, atLeast > 0)
+			}
+		}
+	})
+}
+
+// A lease may be taken over TCP and released at the socket, where the caller is another user.
+func TestLiveLeaseIsAcceptedFromWhoeverHasItsSecret(t *testing.T) {
+	withFixture(t, func(t *testing.T, w *fixture) {
+		lease, err := w.table.AcquireLock(t.Context(), "demo", api.LockRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.user.UID++
+		if _, err := w.table.ReleaseLock(t.Context(), "demo", api.LeaseRequest{Lease: lease.Lease}); err != nil {
+			t.Errorf("release by another user = %v, want nil", err)
+		}
+	})
+}
+
 // A client moves its lease to a second agent while a renewal is still waiting on the first. That
 // old renewal must not take the lease back.
 func TestPendingRenewalDoesNotReclaimLeaseMovedToAnotherAgent(t *testing.T) {
