@@ -62,9 +62,12 @@ type Config[T any] struct {
 	// not apply to the peers of the first Set, or to picks by key. Default: 0, no slow start.
 	SlowStart time.Duration
 
-	// Sticky keeps a key with its peer under ByKey however busy that peer is, as sessions need.
-	// Other policies ignore it. Default: a busy peer's keys overflow to the next peer; see
-	// [Selector.NextFor].
+	// Overflow lets the keys of a busy peer go to the next peer under ByKey, which protects a cache
+	// from a hot key; see [Selector.NextFor]. Other policies ignore it. Default: a key stays with its
+	// peer however busy that peer is, as sessions need.
+	Overflow bool
+
+	// Deprecated: Sticky has no effect, because keys stay with their peer unless Overflow is set.
 	Sticky bool
 }
 

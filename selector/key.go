@@ -11,10 +11,10 @@ import (
 // (steps of a factor of eight), and then up to half of all keys move. With another policy or an
 // empty key, NextFor is like Next.
 //
-// If callers use [Selector.Take] with Want.Key, the load is bounded: when a peer has more
-// than 5/4 of its share of the requests in flight, further requests for its keys go to the
-// next peer, unless that peer has a clearly higher failure rate. So one busy key does not
-// overload one peer. Config.Sticky turns the bound off.
+// With Config.Overflow, if callers use [Selector.Take] with Want.Key, the load is bounded: when a
+// peer has more than 5/4 of its share of the requests in flight, further requests for its keys go
+// to the next peer, unless that peer has a clearly higher failure rate. So one busy key does not
+// overload one peer.
 func (s *Selector[T]) NextFor(key string) (T, error) {
 	if s.policy != ByKey || key == "" {
 		return s.Next()
@@ -42,7 +42,7 @@ func (s *Selector[T]) peerForKey(r *ring[T], key string, exclude []string) int {
 	}
 	owner := r.keys.owner(key)
 	load := s.load.Load()
-	sticky := s.roster.cfg.Sticky
+	sticky := !s.roster.cfg.Overflow
 	ownerHasCapacity := load <= 0 || sticky || r.hasCapacity(owner, load)
 	if len(exclude) == 0 && ownerHasCapacity {
 		return owner

@@ -207,10 +207,11 @@ func TestOrderListsSuccessiveOwnersOfKey(t *testing.T) {
 	}
 }
 
-// Even with hot keys, no peer has more than 5/4 of its share of the requests in flight, rounded up.
+// With Overflow, even with hot keys, no peer has more than 5/4 of its share of the requests in flight, rounded up.
 func TestByKeyPolicyBoundsLoadWithHotKeys(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 10, 100} {
-		s := byKey("me", names("p", n))
+		s := selector.New(selector.Config[string]{ID: itself, Policy: selector.ByKey, Overflow: true})
+		s.Set(names("p", n))
 		rnd := rand.New(rand.NewPCG(9, uint64(n)))
 		zipf := rand.NewZipf(rnd, 1.2, 1, 1<<20)
 		var inFlight []selector.Turn[string]
@@ -305,7 +306,7 @@ func TestRetriesFollowOrderOfKey(t *testing.T) {
 // than a last resort. Cancelled turns and removed peers do not affect the bound.
 func TestByKeyPicksFirstPeerWhenAllAreAtLoadLimit(t *testing.T) {
 	for _, key := range names("key", 6) {
-		s := ofLetters(selector.Config[string]{Policy: selector.ByKey}, "a1 b1 c1 d1 x0")
+		s := ofLetters(selector.Config[string]{Policy: selector.ByKey, Overflow: true}, "a1 b1 c1 d1 x0")
 		s.Change(nil, []string{"d"})
 		order := ordered(s, selector.Want{Key: key})
 		w := selector.Want{Key: key, Exclude: order[:1]}
@@ -340,8 +341,8 @@ func TestMissingOrUnusedKeyGivesRoundRobin(t *testing.T) {
 	}
 }
 
-func TestStickyKeyStaysWithABusyPeer(t *testing.T) {
-	s := selector.New(selector.Config[string]{ID: itself, Policy: selector.ByKey, Sticky: true})
+func TestKeyStaysWithABusyPeerByDefault(t *testing.T) {
+	s := selector.New(selector.Config[string]{ID: itself, Policy: selector.ByKey})
 	s.Set(names("p", 6))
 	for _, exclude := range [][]string{nil, {owners(t, s, []string{"anna"})["anna"]}} {
 		want := selector.Want{Key: "anna", Exclude: exclude}

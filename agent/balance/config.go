@@ -68,10 +68,13 @@ type Config struct {
 	// Default: 3 s.
 	Settle time.Duration
 
-	// Sticky keeps a key with its instance under ByKey however busy that instance is, as sessions
-	// need. The key still moves while its instance fails or is out of rotation, and for a retry or a
-	// hedged request. Callers with different subsets or zones can disagree. Other policies ignore
-	// Sticky. Default: a busy instance's keys overflow to other instances, which suits caches.
+	// Overflow lets the keys of a busy instance go to other instances under ByKey, which protects a
+	// cache from a hot key. Other policies ignore it. Default: a key stays with its instance however
+	// busy that instance is, as sessions need. The key still moves while its instance fails or is out
+	// of rotation, and for a retry or a hedged request.
+	Overflow bool
+
+	// Deprecated: Sticky has no effect, because keys stay with their instance unless Overflow is set.
 	Sticky bool
 }
 

@@ -12,13 +12,13 @@ import (
 	"github.com/peerhq/peer/selector"
 )
 
-func TestConcurrentRequestsOfOneKeyOverflowUnlessSticky(t *testing.T) {
-	for sticky, want := range map[bool][]string{true: {"a GET"}, false: {"a GET", "b GET", "c GET"}} {
-		bubble(t, fmt.Sprint("sticky=", sticky), func(t *testing.T) {
+func TestConcurrentRequestsOfOneKeyStayTogetherUnlessOverflowIsSet(t *testing.T) {
+	for overflow, want := range map[bool][]string{false: {"a GET"}, true: {"a GET", "b GET", "c GET"}} {
+		bubble(t, fmt.Sprint("overflow=", overflow), func(t *testing.T) {
 			slow := after(time.Second, answer(200))
 			f := newTestService(t, func(c *balance.Config) {
 				c.Policy = selector.ByKey
-				c.Sticky = sticky
+				c.Overflow = overflow
 			}, slow, slow, slow)
 			key := keyOf(f.web, "a c")
 			f.tr.Key = func(*http.Request) string { return key }

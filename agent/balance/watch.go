@@ -82,12 +82,12 @@ func Start(cfg Config) (*Watch, error) {
 // selectorConfig returns the configuration of the selector.
 func (c Config) selectorConfig() selector.Config[*Peer] {
 	s := selector.Config[*Peer]{
-		ID:      (*Peer).id,
-		Seed:    c.Seed,
-		Policy:  c.Policy,
-		Sticky:  c.Sticky,
-		Weight:  func(p *Peer) int { return max(p.Weight, 1) },
-		Standby: (*Peer).hasWarning,
+		ID:       (*Peer).id,
+		Seed:     c.Seed,
+		Policy:   c.Policy,
+		Overflow: c.Overflow,
+		Weight:   func(p *Peer) int { return max(p.Weight, 1) },
+		Standby:  (*Peer).hasWarning,
 		RTT: func(p *Peer) time.Duration {
 			if p.Self {
 				return 1 // 1 ns, the shortest possible time; 0 would mean unknown

@@ -13,6 +13,8 @@ func newOwn(p selector.Policy, weight func(string) int) *own {
 		Seed:   "versus",
 		Policy: p,
 		Weight: weight,
+		// The comparison under load measures the bound.
+		Overflow: true,
 	})}
 }
 
