@@ -122,7 +122,7 @@ func NewClient(addr string, opts ...Option) (*Client, error) {
 		token:   &token{text: o.token, file: o.file},
 		spare:   o.spare,
 		timeout: o.timeout,
-		outage:  &outageTracker{addr: a},
+		outage:  &outageTracker{addr: a, programStart: programStart},
 		private: new(privatePool),
 		http: &http.Client{
 			// Following a redirect could send the token to another server.

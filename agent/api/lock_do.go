@@ -33,11 +33,12 @@ const releaseTimeout = 8 * time.Second
 // Do returns f's error unchanged, unless the lock was lost or could not be released, in which case
 // it joins the two errors. So nil means that f succeeded and held the lock throughout.
 //
-// The lock survives a restart of the agent, regardless of o.Resumable. A call that was waiting logs
+// The lock survives a restart of the agent. A call that was waiting logs
 // a warning with log/slog, and joins the queue again when the agent is back. A new call retries
 // during the first five seconds of an outage, provided that c has reached the agent before, or that
 // an agent was serving at c's unix socket moments ago. Otherwise, as on a first call over TCP, it
-// retries only within a positive o.Wait, and for at most five seconds.
+// retries only within a positive o.Wait, and for at most five seconds. In the program's first minute,
+// a call with neither o.Wait nor a deadline also waits for an agent that has not started yet.
 func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx context.Context, fence uint64) error) (err error) {
 	if o.AtMost < 0 {
 		return KindBadRequest.Problem(fmt.Sprintf("LockOptions.AtMost is negative (%v)", o.AtMost), "use a positive duration, or 0 for no limit")

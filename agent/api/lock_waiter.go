@@ -3,11 +3,13 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"os"
 	"time"
 
+	"github.com/peerhq/peer/internal/neterr"
 	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/internal/retry"
 )
@@ -70,12 +72,27 @@ func (w lockWaiter) acquireAcrossRestart(ctx context.Context) (Lease, error) {
 		restarting := w.client.outage.recordFailure(askedToWait)
 		keepsWaiting := waiting && wasQueued
 		ridesOut := restarting && time.Since(w.end)+restart.Pause < w.maxOvertime()
-		if !keepsWaiting && !ridesOut {
+		if !keepsWaiting && !w.awaitsBoot(ctx, err) && !ridesOut {
 			return Lease{}, err
 		}
 		retry.Sleep(ctx, restart.Pause)
 	}
 	return Lease{}, context.Cause(ctx)
+}
+
+// awaitsBoot reports whether the call waits for an agent that has not started yet, and logs the
+// client's first such wait.
+func (w lockWaiter) awaitsBoot(ctx context.Context, err error) bool {
+	_, hasDeadline := ctx.Deadline()
+	_, denied := errors.AsType[*neterr.DeniedSocketError](err)
+	outage := w.client.outage
+	if w.options.Wait != 0 || hasDeadline || denied || !restart.NoListener(err) || !outage.mayBeBoot() {
+		return false
+	}
+	outage.logBootWait.Do(func() {
+		slog.WarnContext(ctx, "a lock waits up to a minute for the peer agent to start", "lock", w.name, "error", err)
+	})
+	return true
 }
 
 // maxOvertime returns how long retries may continue after the end of the wait. Half of AtLeast is

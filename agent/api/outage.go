@@ -9,10 +9,14 @@ import (
 	"github.com/peerhq/peer/internal/restart"
 )
 
+var programStart = time.Now()
+
 // An outageTracker tells a restart of the agent, which is worth waiting for, from a longer outage,
 // in which calls must fail at once so that they do not pile up.
 type outageTracker struct {
-	addr address
+	addr         address
+	programStart time.Time
+	logBootWait  sync.Once
 
 	mu        sync.Mutex
 	reached   bool
@@ -43,6 +47,14 @@ func (o *outageTracker) recordFailure(askedToWait bool) bool {
 		return false
 	}
 	return o.reached || askedToWait || ranRecently
+}
+
+// mayBeBoot reports whether the agent may not have started yet, as at boot.
+func (o *outageTracker) mayBeBoot() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	age := time.Since(o.programStart) // negative under testing/synctest
+	return !o.reached && age.Abs() < restart.BootWindow
 }
 
 // agentDown reports whether a restart of the agent can cause err.

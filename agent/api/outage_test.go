@@ -3,6 +3,7 @@
 package api_test
 
 import (
+	"context"
 	"errors"
 	"os"
 	"path/filepath"
@@ -67,6 +68,44 @@ func TestFirstCallWaitsForARestartingAgent(t *testing.T) {
 			}
 			if !errors.Is(err, wantErr) || time.Since(began) != tc.want {
 				t.Errorf("%s: the first call returned %v after %v, want %v after %v", name, err, time.Since(began), wantErr, tc.want)
+			}
+		})
+	}
+}
+
+func TestLockWaitsForTheAgentToStartOnlyInTheFirstMinute(t *testing.T) {
+	for name, tc := range map[string]struct {
+		age, wait, deadline, want time.Duration
+		starts, reached           bool
+	}{
+		"the agent starts after 30 s": {starts: true, want: 30 * time.Second},
+		"it never starts":             {age: 20 * time.Second, want: 40 * time.Second},
+		"an old program":              {age: time.Minute},
+		"no wait":                     {wait: -1},
+		"a deadline":                  {deadline: time.Hour},
+		"an agent that has stopped":   {reached: true, want: restart.AgentWindow},
+	} {
+		withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
+			c.SetProgramStart(time.Now().Add(-tc.age))
+			ctx := t.Context()
+			if tc.deadline > 0 {
+				var cancel context.CancelFunc
+				ctx, cancel = context.WithTimeout(ctx, tc.deadline)
+				defer cancel()
+			}
+			if tc.reached {
+				_ = c.Do(ctx, "demo", api.LockOptions{}, doNothing)
+			}
+			s.down.Store(true)
+			var wantErr error = syscall.ECONNREFUSED
+			if tc.starts {
+				wantErr = nil
+				time.AfterFunc(tc.want-restart.Pause/2, func() { s.down.Store(false) })
+			}
+			began := time.Now()
+			err := c.Do(ctx, "demo", api.LockOptions{Wait: tc.wait}, doNothing)
+			if !errors.Is(err, wantErr) || time.Since(began) != tc.want {
+				t.Errorf("%s: Do = %v after %v, want %v after %v", name, err, time.Since(began), wantErr, tc.want)
 			}
 		})
 	}

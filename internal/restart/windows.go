@@ -9,6 +9,9 @@ const (
 	// waits 1 s, and the rest is for starting and joining. Calls wait that long for their own agent,
 	// and other agents keep its instances as a last resort.
 	AgentWindow = 5 * time.Second
+	// BootWindow is how long after a program's start its calls for a lock without a time limit wait for
+	// an agent that has not started yet. It outlasts systemd's limit of five starts in ten seconds.
+	BootWindow = time.Minute
 	// NoPeerWindow is how long a client repeats a lookup for which a new agent finds nothing. Local
 	// instances are announced and checked again within a second.
 	NoPeerWindow = 1500 * time.Millisecond

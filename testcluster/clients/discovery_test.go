@@ -161,6 +161,6 @@ func TestClientsRejectMalformedResponses(t *testing.T) {
 			server.Close()
 		}
 		h.env = []string{"PEER_HTTP_ADDR=" + h.path("missing")}
-		h.drive("lock", "demo", forMinute, noLimit, exclusive).expect("error Unavailable unreachable")
+		h.drive("lock", "demo", forMinute, "0", exclusive).expect("error Unavailable unreachable")
 	})
 }

@@ -161,6 +161,17 @@ func TestNodeClientWorksWithHTTPMocks(t *testing.T) {
 	})
 }
 
+// A bundle has none of the package's files beside it, and its functions may have been rewritten.
+func TestBundledNodeClientKeepsItsLockWhileBlocked(t *testing.T) {
+	slow.Full(t)
+	inNodeProject(t, func(h *host) {
+		for format, output := range map[string]string{"cjs": "out/app.cjs", "esm": "out/app.mjs"} {
+			h.runTool("esbuild", "blocked.mjs", "--bundle", "--platform=node", "--minify", "--keep-names", "--format="+format, "--outfile="+output)
+			h.runTool("node", output)
+		}
+	})
+}
+
 func TestNodeClientWorksWithTypeScript(t *testing.T) {
 	slow.Full(t)
 	inNodeProject(t, func(h *host) {

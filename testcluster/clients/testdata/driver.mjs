@@ -1,6 +1,7 @@
 // The driver for Node; see ../doc.go.
 
 import { once } from "node:events";
+import { existsSync } from "node:fs";
 import { readFile, writeFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -146,6 +147,15 @@ const commands = {
   abandon() {
     new Agent().lock("demo", { ttl: 60_000 }, (lock) => new Promise(() => console.log(`acquired ${lock.fence}`)));
     setInterval(globalThis.gc, 200).unref();
+  },
+
+  async busy(gate, atMost) {
+    await agent.lock("demo", { ttl: 3000, atMost: +atMost }, (lock) => {
+      console.log(`acquired ${lock.fence}`);
+      while (!gate || (lock.held && !existsSync(gate))) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+      console.log(lock.held ? "held" : "lost");
+    });
+    console.log("released");
   },
 
   async block() {

@@ -75,6 +75,15 @@ def block():
         print("lost" if held.lost.is_set() and not held.held else "still held")
 
 
+def busy(gate, at_most):
+    with agent.lock("demo", ttl=3, at_most=int(at_most) / 1000) as held:
+        print("acquired", held.fence)
+        while not gate or (held.held and not os.path.exists(gate)):
+            time.sleep(0.01)
+        print("held" if held.held else "lost")
+    print("released")
+
+
 def once(name, at_least):
     held = agent.lock(name, wait=0, ttl=60, at_least=int(at_least) / 1000).acquire()
     print("running", held.name)

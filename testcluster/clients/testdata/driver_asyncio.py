@@ -8,13 +8,13 @@ import resource
 import signal
 import sys
 import threading
+import time
 from pathlib import Path
 
 import peerhq
 from common import announce_options, lock_options, reporting
 
 agent = peerhq.AsyncAgent()
-threading.Thread.start = None  # AsyncAgent uses no thread
 
 
 async def lock(name, *options):
@@ -73,6 +73,25 @@ async def block():
         print("acquired", held.fence)
         os.kill(os.getpid(), signal.SIGSTOP)
         print("lost" if held.lost.is_set() and not held.held else "still held")
+
+
+async def busy(gate, at_most):
+    async with agent.lock("demo", ttl=3, at_most=int(at_most) / 1000) as held:
+        print("acquired", held.fence)
+        while not gate or (held.held and not os.path.exists(gate)):
+            time.sleep(0.01)
+        print("held" if held.held else "lost")
+    print("released")
+
+
+async def without_threads():
+    def refuse(_):
+        raise RuntimeError("can't start new thread")
+
+    threading.Thread.start = refuse
+    async with agent.lock("demo", ttl=3) as held:
+        await asyncio.sleep(3.5)
+        print("held", held.held)
 
 
 async def once(name, at_least):
@@ -194,7 +213,7 @@ async def crowd(count):
     await take("free")
     for task in tasks[::2]:
         task.cancel()
-    print("responsive")
+    print("responsive" if threading.active_count() < 5 else "too many threads")
     await asyncio.wait(tasks)
     print(sum(not task.cancelled() and task.exception() is None for task in tasks), "served")
 

@@ -3,9 +3,10 @@
 import asyncio
 import sys
 import unittest
+from concurrent.futures import ThreadPoolExecutor
 from unittest.mock import patch
 
-from peerhq import Agent, AsyncAgent, LockLost, PeerError, _campaign, _lease
+from peerhq import Agent, AsyncAgent, LockLost, PeerError, Unavailable, _campaign, _lease, _waiter
 
 _campaign.FIRST_BACKOFF = 0
 FAILURES = [ValueError(), PeerError("from another call", "bad-request"), LockLost(), asyncio.CancelledError()]
@@ -58,6 +59,33 @@ class Blocking(unittest.TestCase):
         with self.assertRaisesRegex(TypeError, "AsyncAgent"):
             self.agent.lead("db", lambda _: coroutine)
 
+    def test_lead_refuses_a_generator(self):
+        def rows(_):
+            yield
+
+        for work in (rows, lambda lock: rows(lock)):
+            with self.assertRaisesRegex(TypeError, "generator"):
+                self.agent.lead("db", work)
+
+    def test_refused_thread_does_not_release_the_holder(self):
+        lock = self.agent.lock("db").acquire()
+        with ThreadPoolExecutor(1) as refused, ThreadPoolExecutor(1) as helper:
+            self.assertIsInstance(refused.submit(lock.acquire).exception(), RuntimeError)
+            refused.submit(lock.release).result()
+            self.assertTrue(lock.held)
+            helper.submit(lock.release).result()
+            self.assertFalse(lock.held)
+
+    def test_refused_holder_still_releases(self):
+        lock = self.agent.lock("db").acquire()
+        self.assertRaises(RuntimeError, lock.acquire)
+        lock.release()
+        self.assertFalse(lock.held)
+
+    def test_old_program_does_not_wait_for_the_agent_to_start(self):
+        with patch.object(_waiter, "STARTED", _lease.now() - 60), self.assertNoLogs("peerhq"):
+            self.assertRaises(Unavailable, Agent("unix:///missing").lock("db").acquire)
+
     def test_every_question_notices_an_expiry(self):
         for is_lost in (lambda x: not x.held, lambda x: x.lost.is_set(), lambda x: x.lost.wait(0)):
             with self.assertRaises(LockLost), self.agent.lock("db", ttl=60) as lock:
@@ -109,6 +137,25 @@ class Asyncio(unittest.IsolatedAsyncioTestCase):
         await asyncio.wait_for(self.agent.lead("db", work), 20)
         self.assertEqual(len(watchdogs), 1)
         async with self.agent.lock("db", wait=0) as lock:
+            self.assertTrue(lock.held)
+
+    async def test_lead_refuses_a_generator(self):
+        async def rows(_):
+            yield
+
+        with self.assertRaisesRegex(TypeError, "generator"):
+            await asyncio.wait_for(self.agent.lead("db", rows), 20)
+
+    async def test_refused_task_does_not_release_the_holder(self):
+        async def intrude(lock):
+            try:
+                await lock.acquire()
+            finally:
+                await lock.release()
+
+        async with self.agent.lock("db") as lock:
+            with self.assertRaises(RuntimeError):
+                await asyncio.create_task(intrude(lock))
             self.assertTrue(lock.held)
 
     async def test_is_set_notices_an_expiry(self):

@@ -107,8 +107,9 @@ class Agent {
     return withLock(new Waiter(this.#transport, name, options), work);
   }
 
-  /** @type {api.Agent["acquire"]} */
-  async acquire(name, options = {}) {
+  /** @param {string} name @param {api.LockOptions} options @param {unknown} [work] @returns {Promise<api.AcquiredLock>} */
+  async acquire(name, options = {}, work = undefined) {
+    if (typeof work === "function") throw new TypeError("acquire runs no function: use agent.lock(name, options, async (lock) => …)");
     return acquire(new Waiter(this.#transport, name, only(options, ...LOCK_OPTIONS)));
   }
 

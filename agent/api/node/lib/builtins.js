@@ -8,5 +8,6 @@ exports.http = process.getBuiltinModule?.("node:http") ?? require("node:http");
 exports.https = process.getBuiltinModule?.("node:https") ?? require("node:https");
 exports.os = process.getBuiltinModule?.("node:os") ?? require("node:os");
 exports.path = process.getBuiltinModule?.("node:path") ?? require("node:path");
+exports.threads = process.getBuiltinModule?.("node:worker_threads") ?? require("node:worker_threads");
 exports.timers = process.getBuiltinModule?.("node:timers") ?? require("node:timers");
 exports.util = process.getBuiltinModule?.("node:util") ?? require("node:util");

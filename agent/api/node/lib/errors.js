@@ -4,6 +4,7 @@
 const { nameOf } = require("./address.js");
 
 const NOT_CONNECTED = ["ECONNREFUSED", "FailedToOpenSocket"]; // the second is Bun's code for a missing socket
+const START_FIX = "start `peer agent`, or set PEER_HTTP_ADDR to its address";
 
 // A bundler such as Next.js can load several copies of this package. Each error class has a global
 // symbol, its brand, by which instanceof recognizes the other copies' errors. A user's subclass has
@@ -71,11 +72,17 @@ function unavailable(endpoint, cause) {
   } else if (code === "EMFILE") {
     fix = "each waiting call needs a file descriptor: raise `ulimit -n`, or LimitNOFILE in the unit";
   } else if (syscall === "connect" || syscall === "getaddrinfo" || NOT_CONNECTED.includes(code)) {
-    fix = "start `peer agent`, or set PEER_HTTP_ADDR to its address";
+    fix = START_FIX;
   } else {
     type = { ECONNRESET: "cut", EPIPE: "cut", ETIMEDOUT: "timeout" }[code] ?? "bad-answer";
   }
   return new Unavailable(`the agent at ${nameOf(endpoint)}: ${message || code}`, type, fix, { cause });
+}
+
+/** @param {Unavailable} error @returns {boolean} whether nothing listens at the agent's address */
+function isNoListener({ cause, fix }) {
+  const { code = "" } = /** @type {NodeJS.ErrnoException} */ (cause ?? {});
+  return fix === START_FIX && [...NOT_CONNECTED, "ENOENT"].includes(code);
 }
 
 /** @param {any} cause the error of a socket @returns {boolean} */
@@ -128,6 +135,7 @@ module.exports = {
   hasType,
   isCausedBy,
   isDenial,
+  isNoListener,
   socketError,
   typeOf,
   unavailable,

@@ -1,7 +1,7 @@
 // One request to the agent, and its response.
 "use strict";
 
-/** @import { Agent, ClientRequest, IncomingMessage } from "node:http" */
+/** @import { Agent, ClientRequest, IncomingMessage, RequestOptions } from "node:http" */
 /** @import { Endpoint } from "./address.js" */
 /** @import { Request, Response, Stream } from "./http.js" */
 const { http, https } = require("./builtins.js");
@@ -31,7 +31,8 @@ const CANCEL_TIMEOUT = 1000;
 async function exchange(pool, endpoint, request, { deadline, connectDeadline, body, token, signal, background, soft, lateSuccess }) {
   const setTimer = soft ? setSoftDeadline : setDeadline;
   const sent = now();
-  const outgoing = open(pool, endpoint, request, token);
+  const client = endpoint.url.protocol === "https:" ? https : http;
+  const outgoing = client.request({ agent: pool, ...requestOptions(endpoint, request, token) });
   if (background) outgoing.on("socket", (socket) => socket.unref());
   /** @type {Error | undefined} */
   let interruption;
@@ -76,14 +77,15 @@ async function exchange(pool, endpoint, request, { deadline, connectDeadline, bo
   }
 }
 
-/** @param {Agent} pool @param {Endpoint} endpoint @param {Request} request @param {string} [token] @returns {ClientRequest} */
-function open(pool, { url, socketPath }, { method, path }, token) {
+/**
+ * Mocking libraries replace http.request and modify a URL that is passed to it, so these are plain values.
+ * @param {Endpoint} endpoint @param {Request} request @param {string} [token] @returns {RequestOptions}
+ */
+function requestOptions({ url, socketPath }, { method, path }, token) {
   /** @type {Record<string, string>} */
   const headers = { "content-type": "application/json" };
   if (token) headers.authorization = `Bearer ${Buffer.from(token).toString("latin1")}`; // sent as UTF-8
-  // Mocking libraries replace request and modify a URL that is passed to it, so it gets plain options.
-  return (url.protocol === "https:" ? https : http).request({
-    agent: pool,
+  return {
     protocol: url.protocol,
     hostname: url.hostname.replace(/^\[|\]$/g, ""),
     port: url.port || undefined,
@@ -91,7 +93,7 @@ function open(pool, { url, socketPath }, { method, path }, token) {
     method,
     path: url.pathname.replace(/\/$/, "") + path,
     headers,
-  });
+  };
 }
 
 /** @param {ClientRequest} outgoing @param {IncomingMessage} incoming @returns {Promise<Pick<Response, "text" | "stream">>} */
@@ -130,4 +132,4 @@ function keepOpen(outgoing, incoming) {
   };
 }
 
-module.exports = { exchange };
+module.exports = { exchange, requestOptions };

@@ -1,19 +1,24 @@
 // The rules of holding a lock: a resumable lease, its deadline, its renewal and its release.
 "use strict";
 
-/** @import { Response } from "./http.js" */
+/** @import { Request, Response } from "./http.js" */
 /** @import { Transport } from "./transport.js" */
 const { hasType, LockLost, warn } = require("./errors.js");
 const { malformed, resultOf, segment } = require("./http.js");
 const { Limit } = require("./limit.js");
 const { AGENT_DOWN, RETRY_PAUSE } = require("./outage.js");
 const { RELEASE_WINDOW } = require("./restart.js");
+const { Standby } = require("./standby.js");
 const { checkOnRead, now, sleep, unref } = require("./waiting.js");
 
 const RENEW_AFTER = 25; // a shorter hold needs no second connection
 const RELEASE_TIMEOUT = 8000; // outlasts the 7 s for which the agent may wait for a stalled Redis
 const OVERLOADED = "too-many-streams"; // the agent has not executed the request
 const MARGIN = 0.1; // the share of the time to live that is left for stopping the critical section
+const RENEWAL_PERIOD = 1 / 8; // the share of the time to live after which the agent finds a renewal due
+const OVERDUE = 1 / 5; // and the share after which the event loop counts as blocked
+const LOST_STATUSES = [404, 409];
+const LOST_FIX = "another process may have held it meanwhile: check the fence, or raise ttl";
 // Only the text of the agent's error tells an expiry from other losses. Any other text counts as a loss.
 const EXPIRED = /not renewed in time|cannot be resumed/;
 
@@ -37,6 +42,8 @@ class Lease {
   #renewalError;
   /** @type {NodeJS.Timeout | undefined} */
   #renewalTimer;
+  /** @type {Standby | undefined} */
+  #standby;
 
   /** @param {Transport} transport @param {string} name @param {number | undefined} atLeast @param {Response} response */
   constructor(transport, name, atLeast, response) {
@@ -54,16 +61,17 @@ class Lease {
   /** @returns {boolean} whether the lock is held; a deadline that has passed is a loss from now on */
   check() {
     if (this.#released || this.loss) return false;
+    this.#readStandby();
     if (this.#limit && this.#limit.end <= Math.min(now(), this.#deadline)) {
       this.#lose(this.#limit.exceed());
       return false;
     }
-    if (now() < this.#deadline) return true;
+    const ended = this.#standby?.ended;
+    if (now() < this.#deadline && !ended) return true;
     if (this.#finished) return false;
-    const cause = this.#renewalError;
-    const detail = `lock "${this.name}" was lost: ${cause ?? "it was not renewed in time"}`;
-    const fix = "another process may have held it meanwhile: check the fence, or raise ttl";
-    this.#lose(new LockLost(detail, "lock-lost", fix, cause ? { cause } : {}));
+    const cause = ended ? undefined : this.#renewalError;
+    const reason = ended ? "it expired or was released by force while the event loop was blocked" : "it was not renewed in time";
+    this.#lose(new LockLost(`lock "${this.name}" was lost: ${cause ?? reason}`, "lock-lost", LOST_FIX, cause ? { cause } : {}));
     return false;
   }
 
@@ -71,12 +79,15 @@ class Lease {
   startLimit(atMost) {
     if (atMost === undefined) return;
     this.#limit = new Limit(this.name, atMost);
+    this.#standby?.stopAt(this.#limit.end);
     this.#limit.watch(() => this.check());
   }
 
   /** @returns {void} */
   extend() {
-    if (this.#limit && this.check()) this.#limit.restart();
+    if (!this.#limit || !this.check()) return;
+    this.#limit.restart();
+    this.#standby?.stopAt(this.#limit.end);
   }
 
   /** @returns {AbortSignal} created at the first use, because many holders never need it */
@@ -100,6 +111,7 @@ class Lease {
   async start() {
     if (this.#deadline - now() < this.#grant.ttl_ms / 2) this.#deadline = await this.#renew({});
     if (!this.check()) throw this.loss;
+    this.#replaceStandby();
     this.#renewalTimer = unref(setTimeout(() => this.#keep(), RENEW_AFTER));
   }
 
@@ -107,6 +119,7 @@ class Lease {
   release() {
     this.check();
     this.#finished = true;
+    this.#standby?.stop();
     this.#limit?.stop();
     this.#limit = undefined;
     return this.#transport.queues.releases.run(() => this.#release());
@@ -146,7 +159,32 @@ class Lease {
     // late the news is read, because the holder may still have been working.
     if (this.#finished && now() >= this.#deadline && EXPIRED.test(loss.message)) return;
     this.loss ??= loss;
+    this.#standby?.stop();
     this.stop.abort(this.loss);
+  }
+
+  /** @returns {void} has the standby thread take over unless the event loop renews the lease in time */
+  #replaceStandby() {
+    if (this.#finished) return;
+    const { fence, ttl_ms: ttl } = this.#grant;
+    const expiresAt = this.#deadline + MARGIN * ttl;
+    const task = {
+      ...this.#transport.prepare(this.#request("renew"), this.#endpoint),
+      fence,
+      finalStatuses: LOST_STATUSES,
+      ttl,
+      expiresAt,
+      due: expiresAt - ttl + OVERDUE * ttl,
+      period: RENEWAL_PERIOD * ttl,
+      retryPause: RETRY_PAUSE,
+    };
+    this.#standby?.stop();
+    this.#standby = new Standby(task, this.#limit?.end ?? Infinity);
+  }
+
+  /** @returns {void} */
+  #readStandby() {
+    if (this.#standby) this.#deadline = Math.max(this.#deadline, this.#standby.expiresAt - MARGIN * this.#grant.ttl_ms);
   }
 
   /** @returns {Promise<void>} */
@@ -155,7 +193,9 @@ class Lease {
     while (this.check()) {
       try {
         const deadline = await this.#renew({ deadline: this.#deadline, background: true, signal: this.#limit?.signal }, whenDue);
-        if (this.check()) this.#deadline = deadline; // a late response revives nothing
+        if (!this.check()) return; // a late response revives nothing
+        this.#deadline = Math.max(this.#deadline, deadline);
+        this.#replaceStandby();
         this.#renewalError = undefined;
         whenDue = true;
       } catch (error) {
@@ -176,15 +216,20 @@ class Lease {
 
   /** @param {string} action @param {CallOptions} options @param {boolean} [wait] @returns {Promise<Response>} */
   async #call(action, { deadline, background, soft, signal }, wait) {
-    // A restarted agent does not know at_least_ms, so each request repeats it.
-    const body = { lease: this.#grant.lease, at_least_ms: this.#atLeast, wait };
-    const request = { method: "POST", path: `/v1/locks/${segment(this.name)}/${action}`, body };
+    const request = this.#request(action, wait);
     const response = await this.#transport.request(request, { deadline, background, soft, signal, via: this.#endpoint });
     const { name, fence } = resultOf(response);
     if (name !== this.name || fence !== this.#grant.fence) {
       throw malformed(response, `is not about this grant of lock "${this.name}"`);
     }
     return response;
+  }
+
+  /** @param {string} action @param {boolean} [wait] @returns {Request} */
+  #request(action, wait) {
+    // A restarted agent may not know at_least_ms, so each request repeats it.
+    const body = { lease: this.#grant.lease, at_least_ms: this.#atLeast, wait };
+    return { method: "POST", path: `/v1/locks/${segment(this.name)}/${action}`, body };
   }
 }
 

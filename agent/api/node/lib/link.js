@@ -33,7 +33,8 @@ class Link {
     if (tls && !secure) throw new TypeError("tls needs an address that begins with https://");
     const options = { keepAlive: true, timeout: MAX_IDLE, maxFreeSockets: MAX_IDLE_CONNECTIONS };
     this.#outage = outage;
-    this.#pool = secure ? new https.Agent({ ...options, ...(tls ?? tlsFromEnvironment()) }) : new http.Agent(options);
+    this.tls = secure ? (tls ?? tlsFromEnvironment()) : undefined;
+    this.#pool = secure ? new https.Agent({ ...options, ...this.tls }) : new http.Agent(options);
     this.#pool.on("free", (socket) => {
       if (socket.writable) this.#newestIdle = { socket, since: now() };
     });

@@ -5,6 +5,7 @@
 /** @import { Lease } from "./lease.js" */
 /** @import { Waiter } from "./waiter.js" */
 const { isCausedBy } = require("./errors.js");
+const { refuseGenerator } = require("./options.js");
 const { onAbort } = require("./waiting.js");
 
 /**
@@ -20,6 +21,7 @@ async function withLock(waiter, work, onReturn) {
   let result;
   try {
     result = await work(viewOf(lease));
+    refuseGenerator(result);
     onReturn?.(lease);
   } catch (error) {
     lease.abort(`the function that held lock "${lease.name}" failed`, { cause: error });

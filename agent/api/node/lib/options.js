@@ -1,6 +1,7 @@
 // Checks the options of a call, so that none is ignored silently.
 "use strict";
 
+const { util } = require("./builtins.js");
 const { warn } = require("./errors.js");
 
 const MAX_WARNINGS = 100;
@@ -47,9 +48,16 @@ function signalIn(options) {
  */
 function optionsAndWork(call, [first = {}, second, extra], ...keys) {
   if (extra !== undefined) warnIgnored(`${call} takes only a name, options and a function`);
-  if (typeof first === "function") return [known(second, ...keys), first];
-  if (typeof second !== "function") throw new TypeError(`pass a function: agent.${call}(name, options, async (lock) => …)`);
-  return [only(first, ...keys), second];
+  const work = typeof first === "function" ? first : second;
+  if (typeof work !== "function") throw new TypeError(`pass a function: agent.${call}(name, options, async (lock) => …)`);
+  refuseGenerator(work);
+  return [work === first ? known(second, ...keys) : only(first, ...keys), work];
+}
+
+/** @param {unknown} value the function of lock or lead, or its result @returns {void} */
+function refuseGenerator(value) {
+  if (!util.types.isGeneratorFunction(value) && !util.types.isGeneratorObject(value)) return;
+  throw new TypeError("a generator would run after the lock is released: iterate over it inside the function, or use acquire and release in the generator");
 }
 
 /** @param {object} options @param {string[]} keys @returns {string | undefined} */
@@ -66,4 +74,4 @@ function warnIgnored(problem) {
   warn("an argument is ignored", problem);
 }
 
-module.exports = { only, optionsAndWork, signalIn };
+module.exports = { only, optionsAndWork, refuseGenerator, signalIn };

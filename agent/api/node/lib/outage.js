@@ -1,7 +1,7 @@
 // Tells a restart of the agent, which calls wait for, from an outage, in which they fail at once.
 "use strict";
 
-const { AGENT_WINDOW, NO_PEER_WINDOW } = require("./restart.js");
+const { AGENT_WINDOW, BOOT_WINDOW, NO_PEER_WINDOW } = require("./restart.js");
 
 const RETRY_PAUSE = 100;
 
@@ -18,6 +18,7 @@ const NO_PEER = ["no-peers", "no-match", "no-owner"];
 /** What all calls of one Agent have seen. It takes the time as an argument, and does no I/O. */
 class Outage {
   #reached = false;
+  #waitedForBoot = false;
   #downSince = Infinity;
   #unjoinedSince = Infinity; // such an agent grants locks, but cannot select instances
   #failedAt = -Infinity;
@@ -54,6 +55,18 @@ class Outage {
   /** @returns {void} */
   recordJoined() {
     this.#unjoinedSince = Infinity;
+  }
+
+  /** @param {number} age of the program @returns {boolean} whether the agent may not have started yet, as at boot */
+  mayBeBoot(age) {
+    return !this.#reached && age < BOOT_WINDOW;
+  }
+
+  /** @returns {boolean} whether this is the first wait for such an agent */
+  recordBootWait() {
+    const first = !this.#waitedForBoot;
+    this.#waitedForBoot = true;
+    return first;
   }
 
   /**

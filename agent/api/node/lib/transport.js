@@ -7,6 +7,7 @@ const { Backpressure } = require("./backpressure.js");
 const { currentToken } = require("./credentials.js");
 const { errorOf, hasType, PeerError, typeOf } = require("./errors.js");
 const { readEvidence } = require("./evidence.js");
+const { requestOptions } = require("./exchange.js");
 const { resultOf } = require("./http.js");
 const { Link } = require("./link.js");
 const { AGENT_DOWN, Outage, RETRY_PAUSE } = require("./outage.js");
@@ -32,6 +33,16 @@ class Transport {
   /** @returns {void} */
   closeIdle() {
     this.#link.closeIdle();
+  }
+
+  /**
+   * Returns a request in a form that another thread can send.
+   * @param {Request} request @param {Endpoint} via @returns {Pick<import("./standby.js").Task, "request" | "body">}
+   */
+  prepare(request, via) {
+    const { ca, cert, key } = this.#link.tls ?? {};
+    const options = requestOptions(via, request, currentToken(this.#token));
+    return { request: { ...options, ca, cert, key }, body: JSON.stringify(request.body) };
   }
 
   /**

@@ -2,7 +2,7 @@
 "use strict";
 
 const { path } = require("./builtins.js");
-const { hasType, LockLost, LockTimeout, Unavailable, warn } = require("./errors.js");
+const { hasType, isNoListener, LockLost, LockTimeout, Unavailable, warn } = require("./errors.js");
 const { segment } = require("./http.js");
 const { Lease } = require("./lease.js");
 const { checkAtMost } = require("./limit.js");
@@ -79,7 +79,7 @@ class Waiter {
       }
       if (!waiting && hasType(error, "cut")) unanswered = error;
       const keepsWaiting = waiting && wasQueued && hasType(error, ...AGENT_DOWN);
-      return keepsWaiting || this.#ridesOut(error, end);
+      return keepsWaiting || this.#awaitsBoot(error) || this.#ridesOut(error, end);
     };
     try {
       return await this.#transport.retry(() => this.#attempt(end), retryable, this.signal);
@@ -87,6 +87,14 @@ class Waiter {
       if (error instanceof LockTimeout && unanswered) throw unanswered; // the holder may be that very request
       throw error;
     }
+  }
+
+  /** @param {Unavailable} error @returns {boolean} */
+  #awaitsBoot(error) {
+    const { outage } = this.#transport;
+    const waits = this.#wait === FOREVER && isNoListener(error) && outage.mayBeBoot(now()); // the clock starts with the program
+    if (waits && outage.recordBootWait()) warn(`lock "${this.name}" waits up to a minute for the agent to start`, error);
+    return waits;
   }
 
   /** @param {unknown} error @param {number} end @returns {boolean} */

@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 
 from . import _calls, _report
 from ._announcement import Announcement
-from ._campaign import FAILURES, Campaign
+from ._campaign import FAILURES, Campaign, refuse_generator
 from ._errors import LockLost
 from ._hold import Hold
 from ._lock import Lock
@@ -182,6 +182,7 @@ class Agent:
         """
         if inspect.iscoroutinefunction(work):
             raise TypeError("work is an async function: use AsyncAgent.lead")
+        refuse_generator(work)
         warn_before_unsafe_fork("lead")
         stop = stop or threading.Event()
         campaign = Campaign(name)
@@ -198,6 +199,7 @@ class Agent:
             else:
                 if inspect.iscoroutine(result):
                     raise TypeError("work returned a coroutine: use AsyncAgent.lead")
+                refuse_generator(result)
                 return
             stop.wait(pause)
 

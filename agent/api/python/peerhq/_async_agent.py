@@ -8,7 +8,7 @@ from typing import Any, TypeVar
 from . import _calls, _report
 from ._announcement import AsyncAnnouncement
 from ._async_lock import AsyncLock
-from ._campaign import FAILURES, Campaign
+from ._campaign import FAILURES, Campaign, refuse_generator
 from ._hold import Hold
 from ._peers import Instance, Member, Peer
 from ._runtime import AsyncioRuntime, start_task
@@ -162,6 +162,7 @@ class AsyncAgent:
         before the lock is released. With `at_most`, the lock is lost if `work` runs for that long without
         calling `lock.extend()`.
         """
+        refuse_generator(work)
         # A subclass may override lock without accepting at_most.
         limit: dict[str, Any] = {} if at_most is None else {"at_most": at_most}
         campaign = Campaign(name)

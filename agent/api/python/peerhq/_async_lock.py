@@ -1,15 +1,16 @@
-"""The lock of AsyncAgent, which a task renews."""
+"""The lock of AsyncAgent, which a thread renews, so that it survives a blocked event loop."""
 
 import asyncio
+import contextlib
 import sys
 from typing import Any
 
 from ._lease import Lease
 from ._lost import AsyncLostEvent, follow
+from ._renewer import Renewal
 from ._runtime import start_task
+from ._single_use import SingleUse
 from ._waiter import Waiter
-
-RENEW_AFTER = 0.025  # seconds; a shorter hold needs neither a task nor a second connection
 
 
 class AsyncLock:
@@ -27,9 +28,9 @@ class AsyncLock:
         self.name = waiter.name
         self.lost = AsyncLostEvent()
         self._waiter = waiter
-        self._used = False
+        self._use = SingleUse()
         self._lease: Lease | None = None
-        self._renewal: asyncio.TimerHandle | asyncio.Task[None] | None = None
+        self._renewal: Renewal | None = None
         self._block: _Block | None = None
 
     @property
@@ -49,17 +50,22 @@ class AsyncLock:
 
     async def acquire(self) -> "AsyncLock":
         """Waits for the lock, and returns it. Without a block, a loss cancels nothing: watch `held` or `lost`."""
-        if self._used:
-            raise RuntimeError("call agent.lock() again for each async with statement or acquire()")
-        self._used = True
-        self._lease = await self._waiter.acquire()
-        self.fence = self._lease.fence
-        follow(self.lost, self._lease)
-        self._renewal = asyncio.get_running_loop().call_later(RENEW_AFTER, self._start_renewal, self._lease)
+        self._use.claim(asyncio.current_task())
+        lease = await self._waiter.acquire()
+        self._lease = lease
+        self.fence = lease.fence
+        follow(self.lost, lease)
+        loop = asyncio.get_running_loop()
+        self._renewal = Renewal(lambda: self._renew(lease, loop))
         return self
 
     async def release(self) -> None:
-        """Releases the lock, if it was acquired. Raises LockLost if it was lost meanwhile."""
+        """Releases the lock, if it was acquired. Raises LockLost if it was lost meanwhile.
+
+        It does nothing in a task whose `acquire` was refused because another task uses this object.
+        """
+        if self._use.was_refused(asyncio.current_task()):
+            return
         lease = await self._release()
         if lease and lease.lost:
             raise lease.loss()
@@ -90,22 +96,25 @@ class AsyncLock:
             raise
         finally:
             if self._renewal:
-                self._renewal.cancel()
+                self._renewal.end()
         if lease.lost:
             self.lost.set()
         return lease
 
-    def _start_renewal(self, lease: Lease) -> None:
-        self._renewal = start_task(self._renew(lease))
-
-    async def _renew(self, lease: Lease) -> None:
+    async def _renew(self, lease: Lease, holder: asyncio.AbstractEventLoop) -> None:
         await lease.keep()
+        if not lease.lost:
+            return
+        with contextlib.suppress(RuntimeError):  # the holder's loop is closed
+            holder.call_soon_threadsafe(self._report_loss)
+        lease.warn_if_exceeded()
+
+    def _report_loss(self) -> None:
         if not self._lease:
             return
         self.lost.set()
         if self._block:
             self._block.cancel()
-        lease.warn_if_exceeded()
 
 
 class _Block:

@@ -1,6 +1,7 @@
 """The rules of `lead`: which failures it outlasts, what it logs, and how long it pauses."""
 
 import asyncio
+import inspect
 
 from ._clock import now
 from ._errors import LockLost, PeerError, log
@@ -15,6 +16,13 @@ FAILURES = (Exception, asyncio.CancelledError)
 
 Any other BaseException, such as SystemExit or gevent's GreenletExit, is a request to stop.
 """
+
+
+def refuse_generator(work: object) -> None:
+    """Checks the function of `lead`, or its result."""
+    is_function = inspect.isgeneratorfunction(work) or inspect.isasyncgenfunction(work)
+    if is_function or inspect.isgenerator(work) or inspect.isasyncgen(work):
+        raise TypeError("work is a generator, whose body lead would never run: iterate over it in a plain function")
 
 
 class Campaign:

@@ -131,6 +131,11 @@ class Dialer:
         return self._loaded_tls
 
 
+def is_no_listener(error: Unavailable) -> bool:
+    """Reports whether nothing listens at the agent's address."""
+    return error.fix != DENIED_FIX and isinstance(error.__cause__, ConnectionRefusedError | FileNotFoundError)
+
+
 def _denied(endpoint: Endpoint) -> Unavailable:
     return Unavailable(f"cannot connect to the agent at {endpoint}: permission denied", "unreachable", DENIED_FIX)
 

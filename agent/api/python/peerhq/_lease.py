@@ -161,7 +161,7 @@ class Lease:
         self._deadline = written + lease["expires_in_ms"] / 1000 - MARGIN * self._ttl
 
     async def _call(self, action: str, deadline: float, wait: bool | None = None) -> dict[str, Any]:
-        # A restarted agent does not know at_least_ms, so each request repeats it.
+        # A restarted agent may not know at_least_ms, so each request repeats it.
         body = given(lease=self._secret, at_least_ms=self._at_least_ms, wait=wait)
         request = Request("POST", f"{lock_path(self._name)}/{action}", body)
         # A renewal that was left waiting past the limit would keep the lock for another ttl.

@@ -7,6 +7,7 @@ from ._lease import Lease
 from ._lost import LostEvent, follow
 from ._process import own
 from ._runtime import run
+from ._single_use import SingleUse
 from ._uwsgi import may_fork_without_hooks
 from ._waiter import Waiter
 
@@ -29,7 +30,7 @@ class Lock:
         self.lost = LostEvent()
         self._resigned = False
         self._waiter = waiter
-        self._used = threading.Lock()
+        self._use = SingleUse()
         self._lease: Lease | None = None
         self._timer: threading.Timer | None = None  # replaces the keeper, whose thread outlives the lock
 
@@ -50,8 +51,7 @@ class Lock:
 
     def acquire(self) -> "Lock":
         """Waits for the lock, and returns it. Raises LockTimeout if it is still taken after `wait`."""
-        if not self._used.acquire(blocking=False):
-            raise RuntimeError("call agent.lock() again for each with statement or acquire()")
+        self._use.claim(threading.current_thread())
         self._lease = run(self._waiter.acquire())
         self.fence = self._lease.fence
         follow(self.lost, self._lease)
@@ -64,8 +64,12 @@ class Lock:
         return self
 
     def release(self) -> None:
-        """Releases the lock, if it was acquired. Raises LockLost if it was lost meanwhile."""
-        self.__exit__(None)
+        """Releases the lock, if it was acquired. Raises LockLost if it was lost meanwhile.
+
+        It does nothing in a thread whose `acquire` was refused because another thread uses this object.
+        """
+        if not self._use.was_refused(threading.current_thread()):
+            self.__exit__(None)
 
     def __enter__(self) -> "Lock":
         return self.acquire()

@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from ._restart import AGENT_WINDOW, NO_PEER_WINDOW
+from ._restart import AGENT_WINDOW, BOOT_WINDOW, NO_PEER_WINDOW
 
 RETRY_PAUSE = 0.1  # seconds
 
@@ -26,6 +26,7 @@ class Outage:
 
     def __init__(self) -> None:
         self._reached = False
+        self._waited_for_boot = False
         self._down_since = math.inf
         self._unjoined_since = math.inf  # such an agent grants locks, but cannot select instances
         self._failed_at = -math.inf
@@ -53,6 +54,16 @@ class Outage:
 
     def record_joined(self) -> None:
         self._unjoined_since = math.inf
+
+    def may_be_boot(self, age: float) -> bool:
+        """Reports whether the agent may not have started yet, as at boot. `age` is that of the program."""
+        return not self._reached and age < BOOT_WINDOW
+
+    def record_boot_wait(self) -> bool:
+        """Reports whether this is the first wait for such an agent."""
+        first = not self._waited_for_boot
+        self._waited_for_boot = True
+        return first
 
     def may_be_restart(self, kind: str, at: float, evidence: Iterable[Evidence] = (), has_wait: bool = False) -> bool:
         """Reports whether an error of this type is likely to end within moments.

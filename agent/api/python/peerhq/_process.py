@@ -25,8 +25,11 @@ def generation() -> object:
     A socket, mutex or thread of another generation must not be used. Under gevent, each native thread
     is a generation, because sockets and greenlets work only in the thread that created them.
     """
-    under_gevent = socket.socket.__module__.startswith("gevent")
-    return os.getpid(), socket.socket, threading.get_native_id() if under_gevent else None
+    return os.getpid(), socket.socket, threading.get_native_id() if under_gevent() else None
+
+
+def under_gevent() -> bool:
+    return socket.socket.__module__.startswith("gevent")
 
 
 def own(resource: Resource) -> None:

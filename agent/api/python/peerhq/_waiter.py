@@ -5,7 +5,8 @@ import os
 import sys
 from collections.abc import Callable
 
-from ._clock import now
+from ._clock import STARTED, now
+from ._dial import is_no_listener
 from ._errors import LockLost, LockTimeout, PeerError, Unavailable, log
 from ._http import Request, Response, given, milliseconds
 from ._lease import Lease, lock_path
@@ -73,7 +74,7 @@ class Waiter:
             if not waiting and error.type == "cut":
                 unanswered = error
             keeps_waiting = waiting and was_queued and error.type in AGENT_DOWN
-            return keeps_waiting or self._rides_out(error, end)
+            return keeps_waiting or self._awaits_boot(error) or self._rides_out(error, end)
 
         try:
             return await self._transport.retry(lambda: self._attempt(end), retryable)
@@ -81,6 +82,13 @@ class Waiter:
             if unanswered:  # the holder may be that very request
                 raise unanswered from None
             raise
+
+    def _awaits_boot(self, error: Unavailable) -> bool:
+        outage = self._transport.outage
+        waits = self._wait == FOREVER and is_no_listener(error) and outage.may_be_boot(now() - STARTED)
+        if waits and outage.record_boot_wait():
+            log.warning("lock %r waits up to a minute for the agent to start: %s", self.name, error)
+        return waits
 
     def _rides_out(self, error: Unavailable, end: float) -> bool:
         # Half of at_least is left for the differences between the hosts' clocks.

@@ -106,6 +106,25 @@ test("a request that is aborted just before it is sent does not take the lock", 
   for (const name of names) await agent.lock(name, { wait: 0 }, () => {});
 });
 
+test("a generator is refused, because it would run after the release", async () => {
+  async function* rows() {
+    yield 1;
+  }
+  for (const work of [rows, function* () {}, () => rows(), async () => rows()]) {
+    await assert.rejects(agent.lock("export", { wait: 0 }, work), { name: "TypeError", message: /generator/ });
+  }
+  await assert.rejects(agent.lead("export", rows), /generator/);
+  await assert.rejects(agent.acquire("export", {}, () => {}), /use agent.lock/);
+  assert.deepEqual(await agent.lock("export", { wait: 0 }, () => [1]), [1]);
+});
+
+test("a lock does not wait for the agent to start after the program's first minute", async (t) => {
+  const warnings = recordWarnings(t);
+  t.mock.method(performance, "now", () => 60_000);
+  await assert.rejects(new Agent({ address: "unix:missing.sock" }).acquire("demo"), { type: "unreachable" });
+  assert.deepEqual(warnings, []);
+});
+
 test("options after the function apply", async () => {
   const job = () => agent.lock("digest", () => {}, { wait: 0, atLeast: 600_000 });
   await job();
