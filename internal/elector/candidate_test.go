@@ -95,9 +95,9 @@ func TestReloadResetsFailureBackoff(t *testing.T) {
 	}
 }
 
-func TestWorkerBacksOffOnlyIfItExitsWithinASecond(t *testing.T) {
+func TestLeadersPauseGrowsOnlyIfItExitsWithinASecond(t *testing.T) {
 	for runTime, want := range map[time.Duration]func(starts int) bool{
-		time.Second:            func(starts int) bool { return starts == 60 },
+		time.Second:            func(starts int) bool { return starts >= 30 && starts <= 40 }, // each pause is 0.5 to 1 s
 		999 * time.Millisecond: func(starts int) bool { return starts < 15 },
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestWorkerBacksOffOnlyIfItExitsWithinASecond(t *testing.T) {
 			}
 			log := lead(t, nil, work, func(*Candidate) { time.Sleep(59500 * time.Millisecond) })
 			if !want(len(log.starts)) {
-				t.Errorf("workers that succeed after %v were started %d times in a minute, want 60 if they run for 1s and fewer than 15 otherwise", runTime, len(log.starts))
+				t.Errorf("workers that succeed after %v were started %d times in a minute, want 30 to 40 if they run for 1s and fewer than 15 otherwise", runTime, len(log.starts))
 			}
 		})
 	}

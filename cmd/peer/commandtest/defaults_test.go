@@ -30,12 +30,12 @@ func TestLockAndElectTTLDefaultsTo15Seconds(t *testing.T) {
 func TestLockGracePeriodDefaultsTo5Seconds(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	// COMMAND leaves behind a child that ignores TERM, so the child survives for the full grace
-	// period.
-	p := peerLock(t, testredis.StartAny(t), "demo", "--", "sh", "-c", `trap '' TERM; sleep 600 & exit 0`)
+	// COMMAND is killed, and leaves behind a child that ignores TERM, so the child survives for the
+	// full grace period.
+	p := peerLock(t, testredis.StartAny(t), "demo", "--", "sh", "-c", `trap '' TERM; sleep 600 & kill -9 $$`)
 	start := time.Now()
-	if code := p.run(); code != 0 {
-		t.Fatalf("peer lock: exit status %d, want 0: %s", code, &p.errOut)
+	if code := p.run(); code != 137 {
+		t.Fatalf("peer lock: exit status %d, want 137: %s", code, &p.errOut)
 	}
 	if took := time.Since(start); took < 5*time.Second {
 		t.Errorf("the child was killed after %v, want a grace of 5s", took)

@@ -31,7 +31,18 @@ func TestElectWithAPrefixWaitsForTheAgent(t *testing.T) {
 	if err := os.Rename(socket+".new", socket); err != nil {
 		t.Fatal(err)
 	}
-	if code := elect.code(); code != 0 {
-		t.Errorf("exit status %d, want 0: %s", code, &elect.errOut)
+	testenv.Eventually(t, "the candidate is elected", elect.stderrContains("elected office"))
+}
+
+func TestLockWithoutATimeLimitWaitsForTheAgentToStart(t *testing.T) {
+	t.Parallel()
+	socket := filepath.Join(filepath.Dir(emptyFile(t)), "s")
+	lock := peerLock(t, nil, "demo", "--", "true").viaAgent("unix://" + socket).start()
+	testenv.Eventually(t, "peer lock has tried", lock.stderrContains("for the agent to start"))
+	if err := os.Symlink(startLockAgent(t, testredis.StartAny(t)), socket); err != nil {
+		t.Fatal(err)
+	}
+	if code := lock.code(); code != 0 {
+		t.Errorf("exit status %d, want 0: %s", code, &lock.errOut)
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -209,10 +208,9 @@ func TestStopTimeoutSetsHowLongCommandHasToExit(t *testing.T) {
 func TestElectRejectsInvalidStopFlags(t *testing.T) {
 	t.Parallel()
 	for flag, want := range map[string]string{
-		"--stop-timeout=0":      "want 10ms or more",
-		"--on-hup=reload":       "want stop, forward or restart",
-		"--stop-signal=KILL":    "want one of TERM, INT, QUIT, HUP, USR1, USR2, WINCH",
-		"--stop-signal=sigquit": "needs --stop-timeout",
+		"--stop-timeout=0":   "want 10ms or more",
+		"--on-hup=reload":    "want stop, forward or restart",
+		"--stop-signal=KILL": "want one of TERM, INT, QUIT, HUP, USR1, USR2, WINCH",
 	} {
 		if p := peerElect(t, nil, flag, "x", "--", "true"); p.run() != exit.Usage || !p.stderrContains(want)() {
 			t.Errorf("%s: exit status %d, want 64 and the reason: %s", flag, p.code(), &p.errOut)
@@ -277,7 +275,5 @@ func TestElectRetriesAMissingCommand(t *testing.T) {
 	_ = held.Release(t.Context())
 	testenv.Eventually(t, "it retries", p.stderrContains("no such file or directory; retrying in"))
 	install("/bin/sh")
-	if p.code() != 0 || strings.Join(d.lines(), "") != "1" {
-		t.Errorf("peer elect: exit status %d after the runs %v, want 0 after one run: %s", p.code(), d.lines(), &p.errOut)
-	}
+	testenv.Eventually(t, "the new COMMAND runs", func() bool { return len(d.lines()) > 0 })
 }

@@ -117,20 +117,21 @@ func TestElectStopsDaemons(t *testing.T) {
 	}
 }
 
-func TestElectCampaignsAgainAfterAFailure(t *testing.T) {
+// COMMAND exits with 4, then with 0 at once, and then with 0 after a second, as a queue worker does after a deploy.
+func TestElectCampaignsAgainAfterAnyExit(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	r := testredis.StartAny(t)
 	d := newLineLog(t)
-	p := peerElect(t, r, "--restart", "chief", "--", "sh", "-c", `echo $PEER_LOCK_FENCE >>"$0"; test $(wc -l <"$0") = 3 || exit 4`, d.path)
-	if got := p.run(); got != 0 {
-		t.Errorf("peer elect: exit status %d, want 0: %s", got, &p.errOut)
+	const script = `echo $PEER_LOCK_FENCE >>"$0"; case $(($(wc -l <"$0"))) in 1) exit 4 ;; 2) ;; 3) sleep 1.1 ;; *) exec sleep 600 ;; esac`
+	p := peerElect(t, r, "--restart", "chief", "--", "sh", "-c", script, d.path).start()
+	if d.awaitFence(3) >= d.awaitFence(4) {
+		t.Errorf("recorded fences = %v, want a new one for each run", d.lines())
 	}
-	if n := len(d.lines()); n != 3 || d.awaitFence(1) >= d.awaitFence(3) {
-		t.Errorf("recorded fences = %v, want 3 of them", d.lines())
-	}
-	if n := strings.Count(p.errOut.String(), "COMMAND ended with 4; retrying in"); n != 2 {
-		t.Errorf("stderr = %s, want two retry messages", &p.errOut)
+	_ = p.Process.Signal(syscall.SIGTERM)
+	p.code()
+	if strings.Count(p.errOut.String(), "ended with 4; retrying in") != 1 || strings.Count(p.errOut.String(), "ended with 0; retrying in") != 2 {
+		t.Errorf("stderr = %s, want a retry message for each of the three exits", &p.errOut)
 	}
 }
 
@@ -222,9 +223,7 @@ func TestElectRetriesARejectedPassword(t *testing.T) {
 	text := func() string { b, _ := os.ReadFile(said.Name()); return string(b) }
 	testenv.Eventually(t, "peer reports the refusal", func() bool { return strings.Contains(text(), "retrying in") })
 	write("new")
-	if got := p.code(); got != 0 {
-		t.Errorf("peer elect: exit status %d, want 0: %s", got, text())
-	}
+	testenv.Eventually(t, "peer is elected", func() bool { return strings.Contains(text(), "elected chief") })
 }
 
 // A leader that is cut off from Redis loses the leadership, and another candidate is elected. By then

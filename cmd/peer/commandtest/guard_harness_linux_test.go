@@ -176,7 +176,7 @@ func newGuardDir(t *testing.T, line string) string {
 }
 
 const (
-	guardPatience = 30 * time.Second      // the slowest row takes 16 s
+	guardPatience = 90 * time.Second      // the slowest row waits a minute for a background process
 	guardPoll     = 50 * time.Millisecond // most conditions read all of /proc
 )
 

@@ -85,7 +85,7 @@ func TestProgramsBehaveTheSameWithAndWithoutPeer(t *testing.T) {
 		{caller: dash, command: "sh -c 'setsid ./daemon & ./await-daemon'", event: normalExit, want: "exit 0, next step ran, daemon survives"},
 		{
 			caller: dash, command: "sh -c './daemon & ./await-daemon'", event: normalExit, want: "exit 0, next step ran, daemon survives",
-			withPeer: "exit 0, next step ran", because: "a process in the command's session has not detached",
+			withPeer: "exit 124, next step ran", because: "a process in the command's session has not detached", message: `were stopped: "daemon" (pid`,
 		},
 
 		// timeout signals its whole process group, and nobody presses a key.

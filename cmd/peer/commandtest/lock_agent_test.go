@@ -101,7 +101,7 @@ func TestLockFallsBackToTheAgentWithoutTheRedisPassword(t *testing.T) {
 	}
 	// With a different prefix, the agent would take the wrong lock, so the command fails instead.
 	for _, file := range []string{dir + "/peer.yaml", os.DevNull} {
-		p = run("lock", "demo", "--", "true")
+		p = run("lock", "--wait=1h", "demo", "--", "true")
 		p.Env = append(p.Env, "PEER_HTTP_ADDR=", "PEER_CONFIG="+file, "PEER_REDIS_PREFIX=other:")
 		if got := p.run(); got != exit.Config {
 			t.Errorf("peer lock with another Redis prefix and the config file %s: exit status %d, want 78: %s", file, got, &p.errOut)

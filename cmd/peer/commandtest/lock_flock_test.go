@@ -76,7 +76,7 @@ func TestCommandBehavesTheSameUnderPeerAndFlock(t *testing.T) {
 		{name: "no interpreter", line: `$RUN ./orphan`, want: "127", flock: "69"},
 		{name: "not executable", line: `PATH=. $RUN true`, want: "126", flock: "69"},
 		{name: "for another machine", line: `$RUN ./foreign || echo failed`, want: "failed\n0"},
-		{name: "background child", line: `$RUN sh -c '(sleep 1; echo late) &' | cat`, want: "0", flock: "late\n0"},
+		{name: "background child", line: `$RUN sh -c '(sleep 1; echo late) &' | cat`, want: "late\n0"},
 	}
 	for way, run := range map[string]string{
 		"flock": flock + " " + filepath.Join(dir, "lock"),

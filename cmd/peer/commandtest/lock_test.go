@@ -243,7 +243,7 @@ func TestLockTimeoutDoesNotRunCommand(t *testing.T) {
 
 func TestLockExitStatusIdentifiesTheRedisError(t *testing.T) {
 	t.Parallel()
-	p := peerLock(t, nil, "demo", "--", "true")
+	p := peerLock(t, nil, "--wait=1h", "demo", "--", "true")
 	if got := p.run(); got != 69 || !strings.Contains(p.errOut.String(), "no Redis is configured") {
 		t.Errorf("peer lock with no Redis configured: exit status %d, want 69 and the reason: %s", got, &p.errOut)
 	}

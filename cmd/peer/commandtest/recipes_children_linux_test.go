@@ -15,12 +15,9 @@ import (
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// childrenRecipe returns the manual's line for programs with child processes, with the signal that
-// its table gives for program.
-func childrenRecipe(t *testing.T, program string) recipe {
-	signal := findLines(t, "../manual/leaders.md", `\| `+program+`,.* \| .(\w+). \|`)[0]
-	line := indentedBlock(t, "leaders", "--stop-signal")
-	return findRecipe(t, strings.Replace(line, "--stop-signal TERM", "--stop-signal "+signal, 1), "--stop-signal")
+// plainRecipe returns the manual's first line, which has no flags for the stop.
+func plainRecipe(t *testing.T) recipe {
+	return findRecipe(t, indentedBlock(t, "leaders", "peer elect"), "elect")
 }
 
 // handOverDuringJob hands the election over from host a, whose job logs "started", to host c. Once
@@ -72,7 +69,7 @@ func TestCeleryFinishesItsTaskThroughAHandover(t *testing.T) {
 	if out, err := enqueue.CombinedOutput(); err != nil {
 		t.Fatalf("enqueue a task: %v: %s", err, out)
 	}
-	r := childrenRecipe(t, "Celery")
+	r := plainRecipe(t)
 	f.release(fmt.Sprintf("cd %s && exec %s -u -m celery -A app worker -c 1 >celery.log 2>&1", f.dir, python), "a")
 	f.run(r, "a")
 	f.handOverDuringJob(t, r, log, fileMentions(filepath.Join(f.dir, "celery.log"), "Warm shutdown"))
@@ -105,7 +102,7 @@ func TestNginxFinishesItsRequestThroughAHandover(t *testing.T) {
 	prefix := t.TempDir()
 	config := putFile(t, prefix, "nginx.conf", fmt.Sprintf(nginxProxy, addr, backend.URL))
 	nginxLog := filepath.Join(prefix, "nginx.log")
-	r := childrenRecipe(t, "nginx")
+	r := findRecipe(t, indentedBlock(t, "leaders", "nginx"), "--stop-signal")
 	f.release(fmt.Sprintf("exec %s -p %s -e %s -c %s", nginx, prefix, nginxLog, config), "a")
 	f.run(r, "a")
 	testenv.Eventually(t, "nginx runs", fileMentions(nginxLog, "start worker process"))
@@ -149,7 +146,7 @@ func TestNpmStartFinishesItsJobThroughAHandover(t *testing.T) {
 			putFile(t, f.dir, "worker.js", npmWorker)
 			putFile(t, f.dir, "package.json", fmt.Sprintf(`{"scripts": {"start": "node worker.js %s"}}`, log.path))
 			putFile(t, f.dir, ".npmrc", "update-notifier=false\nscript-shell="+requireTool(t, shell))
-			r := childrenRecipe(t, "`npm start`")
+			r := plainRecipe(t)
 			f.release(fmt.Sprintf("cd %s && exec %s start", f.dir, requireTool(t, "npm")), "a")
 			f.run(r, "a")
 			f.handOverDuringJob(t, r, log, fileMentions(log.path+".term", "stopping"))

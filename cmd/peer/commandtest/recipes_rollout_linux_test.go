@@ -113,8 +113,7 @@ func (r *rollout) awaitStopped(lock, step string) string {
 func newDeployRollout(t *testing.T) *rollout {
 	r := newRollout(t, indentedBlock(t, "discovery", "--event deploy"))
 	const failIfBad = `[ "$(cat $PEER_NAME.version)" != "bad-${0##*/}" ] || { echo $PEER_NAME=failed >>"$LOG"; exit 1; }`
-	r.release(indentedBlock(t, "discovery", "fetch-release"), "deploy")
-	r.release(`[ "$1" != typo ]`, "fetch-release")
+	r.release(indentedBlock(t, "discovery", "install-release"), "deploy")
 	r.release(`echo $1 >$PEER_NAME.version; echo $PEER_NAME=$1 >>"$LOG"; `+failIfBad, "install-release")
 	r.release(failIfBad, "systemctl", "curl")
 	r.startHandlers()
@@ -148,16 +147,6 @@ func TestDeployRecipeStopsAtTheFirstFailedHostAndRollsBack(t *testing.T) {
 	}
 }
 
-func TestDeployRecipeSkipsAMistypedVersion(t *testing.T) {
-	r := newDeployRollout(t)
-	sendEvent(t, r.agents["a"], "deploy", "typo")
-	sendEvent(t, r.agents["a"], "deploy", "v2.1")
-	r.awaitEverywhere("v2.1")
-	if hosts, _ := r.hostsWith("typo"); len(hosts) > 0 {
-		t.Errorf("the mistyped version was installed on %v, want no host", hosts)
-	}
-}
-
 // newUpgradeRollout starts the manual's upgrade handler. Until the file "repaired" exists, the step
 // named broken fails: "config" (peer config validate), "restart" (systemctl) or "health" (peer health).
 func newUpgradeRollout(t *testing.T, broken string) *rollout {
@@ -185,7 +174,7 @@ func TestUpgradeRecipeStopsAtTheFirstFailedAgent(t *testing.T) {
 func TestUpgradeRecipeRestartsNoAgentWithInvalidSettings(t *testing.T) {
 	r := newUpgradeRollout(t, "config")
 	sendEvent(t, r.agents["a"], "restart-peer", "")
-	r.awaitEverywhere("failed")
+	r.awaitStopped("peer", "failed")
 	if hosts, _ := r.hostsWith("restarted"); len(hosts) > 0 {
 		t.Fatalf("the agents on %v were restarted, want none", hosts)
 	}

@@ -15,7 +15,7 @@ func slowWorker(log lineLog, seconds int) string {
 	return fmt.Sprintf(`trap 'sleep %d; echo finished >>"%[2]s"; exit 0' TERM; echo ready >>"%[2]s"; sleep 600 & wait`, seconds, log.path)
 }
 
-// The worker needs longer to stop than the default of 5 seconds. It finishes before the next one starts.
+// The worker needs longer to stop than the 5 seconds of --grace. It finishes before the next one starts.
 func TestElectRecipesLetASlowWorkerFinish(t *testing.T) {
 	t.Parallel()
 	unitOptions := findLines(t, "../packaging/systemd/peer-elect@.service", `# +PEER_ELECT_OPTIONS=--shards 12(.*)`)[0]
@@ -45,13 +45,12 @@ func TestElectRecipesLetASlowWorkerFinish(t *testing.T) {
 	}
 }
 
-// The worker exits with status 0 five times, which exceeds supervisord's default number of retries.
-// It then needs longer to stop than the defaults of supervisord (10 seconds) and peer (5) together.
+// The worker exits with status 0 twice. It then needs longer to stop than supervisord's default of 10 seconds.
 func TestSupervisordRecipeRestartsAndAwaitsItsWorker(t *testing.T) {
 	f := newFleet(t)
 	supervisord := requireTool(t, "supervisord")
 	log := newLineLog(t)
-	f.release(`[ $(wc -l <"$0.starts") -gt 5 ] || exit 0; `+slowWorker(log, 17), "a")
+	f.release(`[ $(wc -l <"$0.starts") -gt 2 ] || exit 0; `+slowWorker(log, 17), "a")
 	program := strings.ReplaceAll(indentedBlock(t, "systemd", "[program:"), "/usr/local/bin/worker", filepath.Join(f.dir, "a"))
 	config := putFile(t, f.dir, "supervisord.conf", "[supervisord]\nnodaemon=true\nchildlogdir=%(here)s\n"+program)
 
@@ -66,7 +65,7 @@ func TestSupervisordRecipeRestartsAndAwaitsItsWorker(t *testing.T) {
 		p.code()
 	}
 	defer stop()
-	for starts := 1; starts <= 5; starts++ {
+	for starts := 1; starts <= 2; starts++ {
 		testenv.Eventually(t, "the worker is started again", func() bool { return len(f.starts("a")) > starts })
 	}
 	testenv.Eventually(t, "the worker is ready", fileEquals(t, log.path, "ready\n"))

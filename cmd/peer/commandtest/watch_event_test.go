@@ -290,3 +290,39 @@ func TestWatchHandlesEventsAfterClockIsSetBack(t *testing.T) {
 	sendEvent(t, a, "deploy", "v1")
 	testenv.Eventually(t, "COMMAND is run", func() bool { got, _ := os.ReadFile(in.path); return string(got) == "v1" })
 }
+
+// Two handlers share a lock, and whichever comes first fails twice. The log shows whether the other one has overtaken it.
+func TestFailedEventHoldsBackOtherHandlers(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	const script = `cd "$0"; mkdir first 2>/dev/null && touch first/$1
+		test -e first/$1 || { echo other >>log; exit; }
+		until peer locks -o template='{{.waiters}}' deploy | grep -q position || grep -qs other log; do sleep 0.05; done
+		test "$(grep -cs failed log)" = 2 && { echo repaired >>log; exit; }
+		echo failed >>log; exit $2`
+	for name, tt := range map[string]struct{ flags, sendFlags, status, want string }{
+		"by default":         {"", "", "1", "failed failed repaired other"},
+		"the sender waits":   {"", "--wait=1m", "1", "failed failed repaired other"},
+		"status 75":          {"", "", "75", "failed other failed repaired"},
+		"the attempts are 2": {"--attempts=2", "", "1", "failed failed other"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := testredis.StartAny(t)
+			a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
+			log := lineLog{t, filepath.Join(t.TempDir(), "log")}
+			for _, handler := range []string{"x", "y"} {
+				args := strings.Fields(tt.flags + " --event deploy --lock deploy -- sh -c")
+				peerWatch(t, a, nil, append(args, script, filepath.Dir(log.path), handler, tt.status)...).start()
+			}
+			awaitSubscribers(t, a, 2)
+			sender := peerLock(t, nil).viaAgent("unix://" + a.Socket())
+			sender.Args = strings.Fields("peer event " + tt.sendFlags + " deploy")
+			sender.start()
+			testenv.Eventually(t, "both handlers are done", func() bool { return len(log.lines()) == len(strings.Fields(tt.want)) })
+			if got := strings.Join(log.lines(), " "); got != tt.want {
+				t.Errorf("the log is %q, want %q", got, tt.want)
+			}
+		})
+	}
+}

@@ -173,19 +173,23 @@ func (m *StateMachine) OnWorkerEnded(now time.Time, shard int, outcome Outcome, 
 	case outcome == Stopped:
 	case outcome == Lost || s.lockLost:
 		s.lockLost = true
-		m.handleLostWorker(shard, reason)
+		m.campaignAgain(shard, reason)
 	case !wasRunning:
 	case outcome == Exited && runTime >= succeededAfter:
 		m.failures.markStable(shard)
-		m.restartWorker(shard, reason)
+		if m.isLeaderElection() {
+			m.campaignAgain(shard, reason)
+		} else {
+			m.restartWorker(shard, reason)
+		}
 	default:
 		m.handleFailedWorker(shard, runTime, reason)
 	}
 }
 
-// handleLostWorker tells the user that a worker has lost its lock. In a leader election it also
+// campaignAgain tells the user why a worker that has not failed is without its lock. In a leader election it also
 // sets a pause before the candidate queues for the lock again.
-func (m *StateMachine) handleLostWorker(shard int, reason string) {
+func (m *StateMachine) campaignAgain(shard int, reason string) {
 	if !m.isLeaderElection() {
 		m.notifyf(shard, "%s", reason)
 		return

@@ -66,7 +66,7 @@ services:
     deploy: {replicas: 3}
     # This order holds for a stop too, so the application ends while its agent still runs.
     depends_on: [a, b, c]
-    # Longer than the --stop-timeout in app, so that the leader can finish and release its lock.
+    # Time for the leader to finish and release its lock.
     stop_grace_period: 40s
     volumes: ["sockets:/run/peer"]
     restart: unless-stopped

@@ -17,8 +17,8 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Longer than --stop-timeout, so that peer releases the locks.
-      terminationGracePeriodSeconds: 30
+      # Longer than the minute that a worker has to stop, so that peer releases the locks.
+      terminationGracePeriodSeconds: 70
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
@@ -26,7 +26,7 @@ spec:
       containers:
         - name: worker
           image: app
-          command: [peer, elect, --shards=6, --stop-timeout=20s, --prefix-output, reports, --, work]
+          command: [peer, elect, --shards=6, --prefix-output, reports, --, work]
           env:
             # The same Redis as the agents'. Locks taken through the agent would be lost whenever an
             # update of the DaemonSet takes more than 9 seconds.

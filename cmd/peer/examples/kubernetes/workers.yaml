@@ -18,13 +18,12 @@ spec:
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      # Longer than --stop-timeout, so that peer releases the locks.
-      terminationGracePeriodSeconds: 30
+      # Longer than the minute that a worker has to stop, so that peer releases the locks.
+      terminationGracePeriodSeconds: 70
       containers:
         - name: worker
           image: app
-          # A worker is killed if it is still running --stop-timeout after SIGTERM. The default is 5s.
-          command: [peer, elect, --shards=6, --stop-timeout=20s, --prefix-output, mail, --, work]
+          command: [peer, elect, --shards=6, --prefix-output, mail, --, work]
           # It passes on a standby, and fails while trouble of this pod keeps it from working.
           readinessProbe:
             exec: {command: [peer, health, --election, mail]}

@@ -37,7 +37,7 @@ agent is unavailable, this command waits for it. peer cannot stop work behind do
 systemctl; ` + "`peer help locking`" + ` shows what to write instead.
 
 Without --restart it exits with COMMAND's exit code, or with 76 if it loses the lock. With
---restart it stays a candidate until COMMAND exits with 0, or until peer receives a signal.
+--restart it stays a candidate, whatever COMMAND's exit code, until peer receives a signal.
 Use --restart even under a supervisor, so that peer can notice when COMMAND keeps failing
 and let another host lead.
 
@@ -46,10 +46,10 @@ environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K
 --service, PEER_PORT is the shard's port. A shard's COMMAND is restarted whenever it exits.
 --shards and --service imply --yield-on-drain, and all three need an agent on this host.`,
 		Examples: `
-			# one scheduler among all hosts; in a handover it has 30s to stop, instead of 5s
-			peer elect --restart --stop-timeout 30s scheduler -- /usr/local/bin/scheduler
-			# a worker whose child processes must finish their jobs
-			peer elect --restart --stop-timeout 5m --stop-signal TERM queue -- celery -A app worker
+			# one scheduler among all hosts
+			peer elect --restart scheduler -- /usr/local/bin/scheduler
+			# a worker whose jobs take longer than the minute that a planned stop allows
+			peer elect --restart --stop-timeout 5m queue -- celery -A app worker
 			# show the leader and the standbys
 			peer locks -o wide scheduler
 			# DNS and peer next point to the leader
@@ -63,7 +63,7 @@ environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K
 		Page:      "leaders",
 		RunsChild: true,
 		Flags: append(clientFlags(
-			cmdline.Flag{Name: "restart", Kind: cmdline.Switch, Usage: "campaign again when COMMAND fails or the lock is lost"},
+			cmdline.Flag{Name: "restart", Kind: cmdline.Switch, Usage: "campaign again when COMMAND exits or the lock is lost"},
 			cmdline.Flag{Name: "slots", Kind: cmdline.Int, Usage: "run COMMAND on up to `N` hosts at a time"},
 			cmdline.Flag{
 				Name: "shards", Kind: cmdline.Int,
@@ -96,14 +96,14 @@ environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K
 			},
 			cmdline.Flag{
 				Name: "stop-timeout", Kind: cmdline.Duration,
-				Usage: "how long COMMAND has to exit before it is killed in a planned stop, such as a drain or handover; may exceed --ttl (default: --grace, but unlimited if you send TERM to a leader's peer elect)",
+				Usage: "how long COMMAND has to exit before it is killed in a planned stop, such as a drain or handover; may exceed --ttl (default: 1m, but unlimited if you send TERM to a leader's peer elect)",
 			},
-			stopSignalFlag("in a planned stop", "needs --stop-timeout (see peer help leaders)"),
+			stopSignalFlag("in a planned stop"),
 			cmdline.Flag{
 				Name: "on-hup", NotEmpty: true, Complete: cmdline.FixedCompleter("stop", "forward", "restart"),
 				Usage: "the `ACTION` to take on SIGHUP: stop, forward (pass the signal to COMMAND) or restart (restart COMMAND without releasing the lock)",
 			},
-			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL (default 5s, or a third of --ttl if that is less)"},
+			cmdline.Flag{Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL if the lock is lost or COMMAND hangs (default 5s, or a third of --ttl if that is less)"},
 			noHistoryFlag(),
 		), settingFlags("redis.url", "redis.wait_replicas")...),
 		Args: []cmdline.Arg{{Name: "NAME", Complete: completeLocks}},
@@ -136,8 +136,6 @@ func runElect(inv *invocation) error {
 		return exit.Usagef("--slots does not go with --shards or --service, which have one owner each: for several instances use --shards alone")
 	case inv.IsSet("stop-timeout") && job.StopTimeout < minGrace:
 		return exit.Usagef("--stop-timeout %v: want %v or more", job.StopTimeout, minGrace)
-	case inv.IsSet("stop-signal") && !inv.IsSet("stop-timeout"):
-		return exit.Usagef("--stop-signal needs --stop-timeout, in case COMMAND ignores the signal: set it to more than COMMAND's longest job")
 	case !slices.Contains([]runner.HUPAction{"", runner.HUPStop, runner.HUPForward, runner.HUPRestart}, opts.OnHUP):
 		return exit.Usagef("--on-hup %q: want stop, forward or restart", opts.OnHUP)
 	case opts.Priority < 0:

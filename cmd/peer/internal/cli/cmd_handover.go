@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/elector"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -62,7 +63,7 @@ still steps down.`,
 			cmdline.Flag{Name: "to", Usage: "make `MEMBER` the leader", NotEmpty: true, Complete: completeMembers},
 			cmdline.Flag{
 				Name: "wait", Kind: cmdline.Duration,
-				Usage: "exit with 75 if the successor does not have the lock after `DURATION` (default 1m)", Default: time.Minute,
+				Usage: "exit with 75 if the successor does not have the lock after `DURATION` (default 2m)", Default: 2 * runner.DefaultStopTimeout,
 			},
 			outputFlag(),
 		), settingFlags("redis.url")...),

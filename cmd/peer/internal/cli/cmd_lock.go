@@ -25,6 +25,7 @@ the fencing token, a number that increases each time the lock is granted. Signal
 forwarded to COMMAND. If the lock cannot be renewed, or peer is killed, COMMAND and its
 descendants are stopped before another process can get the lock. peer cannot stop work behind
 docker, ssh, systemctl or psql; ` + "`peer help locking`" + ` shows what to write instead.
+After COMMAND has exited, its background processes have a minute to finish, or the run fails.
 
 If you can read the Redis settings, peer connects to Redis directly. Otherwise this host's
 agent holds the lock for you. For scheduled jobs, use ` + "`peer job`.",
@@ -75,7 +76,7 @@ func lockFlags(defaults lockDefaults) []cmdline.Flag {
 		withDefault(defaults.connectWait, connectWaitFlag()),
 		withDefault(defaults.ttl, cmdline.Flag{Name: "ttl", Kind: cmdline.Duration, Usage: "if this host dies, the lock expires within `DURATION`"}),
 		withDefault(defaults.stopTimeout, cmdline.Flag{Name: "stop-timeout", Kind: cmdline.Duration, Usage: stopTimeoutUsage}),
-		stopSignalFlag(stopSignalWhen, "COMMAND must not be a shell that waits for the real program"),
+		stopSignalFlag(stopSignalWhen),
 		cmdline.Flag{
 			Name: "grace", Kind: cmdline.Duration,
 			Usage: "the time from TERM to KILL if the lock is lost, and for leftover processes (default 5s, or a third of --ttl if that is less)",
@@ -98,6 +99,7 @@ func runLock(inv *invocation) error {
 	if err != nil {
 		return err
 	}
+	job.AwaitsAgent = job.WaitForever && !inv.IsSet("connect-wait")
 	return runner.Lock(inv, inv.locator, job)
 }
 

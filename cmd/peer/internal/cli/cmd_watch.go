@@ -29,16 +29,16 @@ COMMAND reads the payload from standard input, and its environment includes PEER
 PEER_EVENT_NAME and PEER_EVENT_FROM.
 
 A COMMAND that fails is run again after a pause. With --lock NAME each run holds that lock,
-as under ` + "`peer lock`" + `. SIGINT, SIGTERM and SIGHUP are forwarded to a running COMMAND, and end
-the watch.`,
+as under ` + "`peer lock`" + `. If COMMAND fails for an event, the lock is kept until the next attempt,
+so a bad release stops at the first host. To let other hosts go first, exit with status 75.
+SIGINT, SIGTERM and SIGHUP are forwarded to a running COMMAND, and end the watch.`,
 		Examples: `
 			# write nginx's upstreams, and reload; copy the script from cmd/peer/examples/nginx
 			peer watch web -- ./reload-nginx /etc/nginx/conf.d/web.conf
 			# rebuild a cache after each change, one host at a time; this needs Redis
 			peer watch --lock cache --splay 5s web -- ./rebuild-cache
 			# restart the whole fleet, one host at a time, with: peer event restart-web
-			# The next host starts when the script exits, even if it failed, so the script must wait
-			# until web is healthy. Copy it from cmd/peer/examples/rolling-restart.
+			# The next host starts when the script succeeds. Copy it from cmd/peer/examples/rolling-restart.
 			peer watch --event restart-web --lock restart-web -- ./restart-web
 			# what would COMMAND get?
 			peer watch --once web -- cat

@@ -11,12 +11,11 @@ import (
 // stopSignals are the values of --stop-signal.
 var stopSignals = []string{"TERM", "INT", "QUIT", "HUP", "USR1", "USR2", "WINCH"}
 
-// stopSignalFlag returns --stop-signal. Its help begins with when it applies, and ends with note.
-func stopSignalFlag(when, note string) cmdline.Flag {
+// stopSignalFlag returns --stop-signal. Its help begins with when it applies.
+func stopSignalFlag(when string) cmdline.Flag {
 	return cmdline.Flag{
 		Name: "stop-signal", NotEmpty: true, Complete: cmdline.FixedCompleter(stopSignals...),
-		Usage: when + ", send `SIGNAL` only to COMMAND's main process, so that its children can finish; " +
-			"even TERM differs from the default, which sends TERM to all processes; " + note,
+		Usage: when + ", send `SIGNAL` to COMMAND's main process (default: TERM, which goes to all processes if COMMAND is a shell)",
 	}
 }
 

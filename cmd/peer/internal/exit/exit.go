@@ -25,7 +25,7 @@ const (
 	LockLost    = 76  // the lock was lost while COMMAND ran
 	Refused     = 77  // access is denied, or the agent refuses the operation
 	Config      = 78  // the configuration is wrong
-	Overran     = 124 // COMMAND was stopped at --at-most; timeout(1) uses the same code
+	Overran     = 124 // COMMAND was stopped at --at-most, or its background processes were; timeout(1) uses the same code
 	NotRunnable = 126 // COMMAND cannot be executed
 	NotFound    = 127 // COMMAND does not exist
 	Signal      = 128 // the signal's number is added to this
@@ -42,7 +42,7 @@ var Descriptions = map[int]string{
 	LockLost:    "the lock was lost while COMMAND ran; COMMAND was stopped",
 	Refused:     "refused: for example, a token, a password or a permission is missing",
 	Config:      "invalid configuration",
-	Overran:     "COMMAND ran longer than --at-most, and was stopped",
+	Overran:     "COMMAND was stopped at --at-most, or its background processes did not finish",
 	NotRunnable: "COMMAND cannot be executed",
 	NotFound:    "COMMAND was not found",
 	Signal:      "terminated by signal n",

@@ -123,7 +123,8 @@ func (s *idleGuard) start(cfg Config) (*Guard, error) {
 		Holder: os.Getpid(),
 		Hold:   cfg.Hold,
 
-		NoTerminal: cfg.NoTerminal,
+		NoTerminal:     cfg.NoTerminal,
+		BackgroundWait: cfg.BackgroundWait,
 	}})
 	defer s.keepResuming()()
 	in := bufio.NewReader(s.reports)

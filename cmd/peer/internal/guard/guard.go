@@ -21,10 +21,11 @@
 // guard is their subreaper and ends after the last of them. On other systems it is the
 // command's process group.
 //
-// If the command ends without such a stop, the guard stops what it has left, except its daemons. A
-// daemon is a session that has lost its parent before a signal interrupted the job. The guard names
-// on standard error what it stops in other sessions, and the daemons that a failed command or a planned
-// stop leaves. A planned stop ends every session that began before its TERM, and spares later daemons.
+// If the command ends without such a stop, the guard gives what it has left Config.BackgroundWait to
+// finish, and then stops it. Daemons are neither awaited nor stopped. A daemon is a session that has
+// lost its parent before a signal interrupted the job. The guard names on standard error what it stops
+// in other sessions, and the daemons that a failed command or a planned stop leaves.
+// A planned stop ends every session that began before its TERM, and spares later daemons.
 //
 // With Config.Hold or Config.Conn, the guard also releases the lock when the holder is dead and
 // nothing of the command is left, so that the next holder does not have to wait for the lease. It
@@ -63,6 +64,10 @@ type Config struct {
 	Stderr *os.File      // the command's standard error, if that is not Output
 	Grace  time.Duration // the time between TERM and KILL
 	All    bool          // never spare its daemons (other sessions)
+
+	// BackgroundWait is how long the command's other processes may run after it has exited, unless
+	// it was asked to stop. Default: they get TERM at once.
+	BackgroundWait time.Duration
 
 	// NoTerminal denies the command the controlling terminal, for a process that runs several
 	// commands.
@@ -106,14 +111,18 @@ type Result struct {
 	Killed  bool           // the command or a leftover process survived TERM and got KILL
 	Defied  bool           // KILL failed with EPERM, because the command ran as another user
 
-	// MainSignal is PlannedStop.MainSignal if the guard has sent it, and otherwise 0. Widened is true
-	// if TERM to all processes followed it.
+	// MainSignal is the signal that a planned stop has sent only to the main process, or 0. Widened is
+	// true if TERM to all processes followed it.
 	MainSignal syscall.Signal
 	Widened    bool
 
 	// CleanedUp is true if the command ended by itself, and the guard sent TERM to processes that it
 	// had left running.
 	CleanedUp bool
+
+	// Unfinished names the processes that were still running when Config.BackgroundWait ended, or
+	// when a signal or a stop cut that wait short.
+	Unfinished string
 
 	// Foreground is true if the command was the terminal's foreground process group when it ended.
 	// If ^C ended the command, this process has then not received that SIGINT.
@@ -171,12 +180,16 @@ func (g *Guard) Stop(kill time.Time) { g.send(order{Kind: orderStop, Kill: toBoo
 
 // A PlannedStop describes a graceful shutdown, during which the lock stays held.
 type PlannedStop struct {
-	Timeout time.Duration // the time until KILL
+	// Timeout is the time until KILL. With 0 there is no limit, until another PlannedStop sets one.
+	Timeout time.Duration
 
 	// MainSignal, if set, replaces TERM and goes only to the command's main process. The other
-	// processes get TERM once that has exited. All get TERM after Stop, after a PlannedStop without a
-	// MainSignal, and if this process dies.
+	// processes get TERM once that has exited. All get TERM after Stop, and if this process dies.
 	MainSignal syscall.Signal
+
+	// MainFirst makes TERM the default of MainSignal, unless the main process is a shell. In case that
+	// process does not stop its children, all processes get TERM shortly before KILL.
+	MainFirst bool
 
 	// Signalled is true if a signal to this process caused the stop. The sender, such as systemd, may
 	// signal the command too, so the guard then tries to avoid a second signal.
@@ -186,8 +199,11 @@ type PlannedStop struct {
 // StopAsPlanned begins a planned stop, and does not wait for it. Extend is still needed, and Stop or
 // the deadline may bring KILL forward.
 func (g *Guard) StopAsPlanned(p PlannedStop) {
-	kill := time.Now().Add(min(p.Timeout, maxStopTimeout))
-	g.send(order{Kind: orderGracefulStop, Kill: toBootClock(kill), Signal: int(p.MainSignal), Signalled: p.Signalled})
+	var kill time.Time
+	if p.Timeout > 0 {
+		kill = time.Now().Add(min(p.Timeout, maxStopTimeout))
+	}
+	g.send(order{Kind: orderGracefulStop, Kill: toBootClock(kill), Signal: int(p.MainSignal), MainFirst: p.MainFirst, Signalled: p.Signalled})
 }
 
 // maxStopTimeout keeps the time of KILL from overflowing.
@@ -301,6 +317,8 @@ func (g *Guard) readReports(in *bufio.Reader, reports io.Closer) {
 			close(g.killed) // the guard reports only the first KILL
 		case reportCleanup:
 			res.CleanedUp = true
+		case reportUnfinished:
+			res.Unfinished = r.Text
 		case reportKillDenied:
 			res.Defied = true
 		case reportGone:

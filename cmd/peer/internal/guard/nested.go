@@ -3,7 +3,6 @@
 package guard
 
 import (
-	"math"
 	"slices"
 	"syscall"
 )
@@ -47,4 +46,4 @@ func (s *supervisor) outerStopBegan() bool {
 }
 
 // joinOuterStop begins a planned stop without a timeout, because the outer guard sends KILL.
-func (s *supervisor) joinOuterStop() { s.stopGracefully(math.MaxInt64, 0, false) }
+func (s *supervisor) joinOuterStop() { s.stopGracefully(order{Kill: noDeadline, MainFirst: true}) }

@@ -3,7 +3,7 @@
 package guard
 
 // A phase says whether the guard is stopping the command, and why. It only moves forward. A command that
-// exits by itself does not change it; see supervisor.cleaningUp.
+// exits by itself does not change it; see background.go.
 type phase int
 
 const (
@@ -17,6 +17,7 @@ func (s *supervisor) isStopping() bool { return s.phase != phaseRunning }
 
 // enterPlannedStop leaves phaseRunning, and tells the holder.
 func (s *supervisor) enterPlannedStop() {
+	s.endBackgroundWait()
 	s.phase = phasePlannedStop
 	s.stopDaemons = true // until TERM is sent; see spareLaterDaemons
 	s.sendReport(report{Kind: reportGracefulStop})
@@ -24,6 +25,7 @@ func (s *supervisor) enterPlannedStop() {
 
 // enterLockLost leaves either of the earlier phases, and tells the holder.
 func (s *supervisor) enterLockLost() {
+	s.endBackgroundWait()
 	s.phase = phaseLockLost
 	s.stopDaemons = true
 	s.sendReport(report{Kind: reportStopping})

@@ -39,6 +39,13 @@ func (s *supervisor) forwardSignal(sig syscall.Signal) {
 	if sig == syscall.SIGINT { // it did not come from the command's terminal
 		s.endInterruptWitness()
 	}
+	if s.awaitsBackground() && slices.Contains(endingSignals, sig) {
+		s.cleanUp()
+		return
+	}
+	if sig == syscall.SIGTERM || sig == syscall.SIGINT {
+		s.askedToStop = true
+	}
 	if slices.Contains(stopSignals, sig) && s.sparesDaemons() {
 		s.observeOrphans()
 		s.sessions.commandSignalled(descendants(0))

@@ -96,6 +96,10 @@ type supervisor struct {
 
 	mainSignal    syscall.Signal // what the main process alone gets instead of TERM, or 0 once all must get TERM
 	mainSignalled bool           // it has got mainSignal, and the other processes have got nothing
+	widenAt       int64          // when all get TERM even though the main process has not exited, or 0
+
+	askedToStop     bool  // TERM or INT was forwarded to the command
+	backgroundUntil int64 // when the wait for the command's background processes ends, or 0 outside that wait
 }
 
 // childStatus is a result of wait4.
@@ -291,7 +295,7 @@ func (s *supervisor) handleOrder(o order) {
 	case orderStop:
 		s.stop(o.Kill)
 	case orderGracefulStop:
-		s.stopGracefully(o.Kill, syscall.Signal(o.Signal), o.Signalled)
+		s.stopGracefully(o)
 	case orderSignal:
 		s.forwardSignal(syscall.Signal(o.Signal))
 	}
@@ -347,7 +351,7 @@ func (s *supervisor) reclaimTerminal() (had bool) {
 	return had
 }
 
-// handleExit reports how the command ended, and stops the processes that it has left, except
+// handleExit reports how the command ended, and awaits or stops the processes that it has left, except
 // daemons, because none of them may run after the lock is released.
 func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 	s.commandExited = true
@@ -371,13 +375,15 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 		s.widenStop()
 		return
 	}
-	s.cleaningUp = true
 	s.stopDaemons = s.cmd.All
 	if ws.Signaled() && s.sparesDaemons() {
 		s.sessions.commandKilled(descendants(0))
 	}
-	s.killAt = clock() + int64(s.cmd.Grace)
-	s.terminate(true)
+	if s.mayAwaitBackground(ws) {
+		s.backgroundUntil = clock() + int64(s.cmd.BackgroundWait)
+		return
+	}
+	s.cleanUp()
 }
 
 // onlyDaemonsLeft reports whether nothing is left of the command but daemons.
@@ -410,22 +416,29 @@ func (s *supervisor) stop(kill int64) {
 	s.terminate(false)
 }
 
-// stopGracefully begins a graceful stop (see PlannedStop): it signals once, and KILL follows at kill,
-// or earlier if the lease runs out. A stop that is already in progress keeps its schedule: a command
-// that is stopping may well fail its health check, which orders another stop.
-func (s *supervisor) stopGracefully(kill int64, mainSignal syscall.Signal, signalled bool) {
+// stopGracefully begins a graceful stop (see PlannedStop): it signals once, and KILL follows at o.Kill,
+// or earlier if the lease runs out. A stop that is already in progress keeps its schedule if it has
+// one: a command that is stopping may well fail its health check, which orders another stop.
+func (s *supervisor) stopGracefully(o order) {
 	if s.isStopping() {
-		if mainSignal == 0 {
-			s.widenStop()
+		if s.killAt == noDeadline {
+			s.scheduleKill(o)
 		}
 		return
 	}
-	if !s.commandExited {
-		s.mainSignal = mainSignal
-	}
-	s.killAt = kill
+	s.mainSignal = s.mainSignalFor(o)
+	s.scheduleKill(o)
 	s.enterPlannedStop()
-	s.terminate(signalled)
+	s.terminate(o.Signalled)
+}
+
+// scheduleKill sets when a graceful stop ends with KILL. Unless the user has chosen the main process's
+// signal, all processes get TERM for the last grace period, or the last tenth of a short stop.
+func (s *supervisor) scheduleKill(o order) {
+	s.killAt = o.Kill
+	if o.Signal == 0 && o.Kill != noDeadline {
+		s.widenAt = o.Kill - min(int64(s.cmd.Grace), (o.Kill-clock())/10)
+	}
 }
 
 // escalateStop turns a graceful stop into a stop for a lost lock: it reports that to the holder, and
@@ -462,6 +475,12 @@ func (s *supervisor) checkDeadlines() {
 	if now >= s.deadline {
 		s.escalateStop()
 	}
+	if s.widenAt != 0 && now >= s.widenAt {
+		s.widenStop()
+	}
+	if s.awaitsBackground() && now >= s.backgroundUntil {
+		s.cleanUp()
+	}
 	if (s.isStopping() || s.cleaningUp) && now >= min(s.killAt, s.deadline) {
 		if s.isStopping() && s.sparesDaemons() { // after KILL, a cleanup under su -c would look like a daemon
 			s.searchUntilDeadline(func() { s.sessions.cleanupTimedOut(descendants(0)) })
@@ -490,6 +509,9 @@ func (s *supervisor) sleepDuration() time.Duration {
 	if s.killDenied { // a process that cannot be killed may run for hours, so poll slowly
 		return 50 * pollInterval
 	}
+	if s.awaitsBackground() {
+		return min(orphanInterval, max(time.Duration(s.termAt-clock()), pollInterval))
+	}
 	waitsForAllChildren := s.stopDaemons && subreaper
 	pollsWithOrphans := s.isStopping() && s.sparesDaemons() // a planned stop can last for hours, and orphanInterval is enough
 	pollsLeftovers := s.commandExited && !waitsForAllChildren && !pollsWithOrphans
@@ -502,6 +524,9 @@ func (s *supervisor) sleepDuration() time.Duration {
 	}
 	if s.isStopping() || s.cleaningUp {
 		next = min(next, s.killAt)
+	}
+	if s.widenAt != 0 {
+		next = min(next, s.widenAt)
 	}
 	return min(max(time.Duration(next-clock()), pollInterval), maxSleep)
 }

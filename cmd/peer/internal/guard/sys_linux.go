@@ -73,6 +73,14 @@ func ignoresAny(pid int, sigs ...syscall.Signal) bool {
 	return slices.ContainsFunc(sigs, func(sig syscall.Signal) bool { return ignored&(1<<(sig-1)) != 0 })
 }
 
+// programOf returns the first argument of a process, or "". For a script, that is its interpreter. Unlike
+// /proc/PID/exe, it can be read after the process has switched users.
+func programOf(pid int) string {
+	args, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cmdline")
+	first, _, _ := bytes.Cut(args, []byte{0})
+	return string(first)
+}
+
 // peekChildren asks waitid about the selected children, without waiting for them or reaping them.
 func peekChildren(idType, id int) (exist, exited bool) {
 	var info unix.Siginfo

@@ -36,6 +36,8 @@ func nameProcess(string) {}
 
 func ignoresAny(int, ...syscall.Signal) bool { return false } // cannot be detected without /proc
 
+func programOf(int) string { return "" } // cannot be detected without /proc
+
 func becomeSubreaper() error { return nil }
 
 func commandAttr() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

@@ -3,7 +3,9 @@
 package guard
 
 import (
+	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -57,11 +59,34 @@ func (s *supervisor) terminate(mayWait bool) {
 	s.signalEach(delegateStop(late), syscall.SIGTERM)
 }
 
+// mainSignalFor returns the signal that only the main process gets in the stop o, or 0 if all get TERM.
+// A shell passes no signal on, and runs its trap only after its child has exited. Any other program
+// either handles TERM, or dies of it, and then its children get theirs.
+func (s *supervisor) mainSignalFor(o order) syscall.Signal {
+	switch {
+	case s.commandExited:
+		return 0
+	case o.Signal == 0 && o.MainFirst && !mayBeShell(programOf(s.pid)):
+		return syscall.SIGTERM
+	}
+	return syscall.Signal(o.Signal)
+}
+
+var shells = []string{"sh", "ash", "bash", "rbash", "busybox", "csh", "dash", "fish", "ksh", "mksh", "oksh", "tcsh", "yash", "zsh"}
+
+// mayBeShell reports whether program, the first argument of a process, is unknown or names a shell, as
+// "/bin/sh", "-bash" and "ksh93" do.
+func mayBeShell(program string) bool {
+	return program == "" || slices.Contains(shells, strings.Trim(filepath.Base(program), "-.0123456789"))
+}
+
 // signalMain asks the command's main process to stop, and leaves its children to it.
 func (s *supervisor) signalMain() {
 	s.mainSignalled = true
 	s.sendReport(report{Kind: reportMainSignalled, Signal: int(s.mainSignal)})
-	listed := s.listBeforeStop()
+	var listed []process
+	s.searchUntilDeadline(func() { listed = s.leftoversForTerm() })
+	delegateStop(slices.Clone(listed)) // the main process may be an inner holder, or pass the signal on to one
 	pidAtSignal := lastPID()
 	_ = syscall.Kill(s.pid, s.mainSignal)
 	s.spareLaterDaemons(listed, pidAtSignal)
@@ -73,6 +98,7 @@ func (s *supervisor) widenStop() {
 	termIsOwed := s.mainSignalled
 	s.mainSignal = 0
 	s.mainSignalled = false
+	s.widenAt = 0
 	if termIsOwed && clock() < s.deadline {
 		s.sendReport(report{Kind: reportWidened})
 		s.terminate(false)

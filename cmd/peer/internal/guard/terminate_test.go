@@ -83,9 +83,6 @@ func TestMainSignalSparesChildrenUntilTheStopIsWidened(t *testing.T) {
 	}{
 		"the main process exits": {nil, children, guard.Result{Widened: true}},
 		"the lock is lost":       {func(g *guard.Guard) { g.Stop(time.Time{}) }, all, guard.Result{Widened: true, Stopped: true}},
-		"the command hangs": {
-			func(g *guard.Guard) { g.StopAsPlanned(guard.PlannedStop{Timeout: time.Nanosecond}) }, all, guard.Result{Widened: true},
-		},
 		"the lease expires after a second request to stop": {
 			func(g *guard.Guard) {
 				g.StopAsPlanned(stop)
@@ -204,4 +201,70 @@ func TestPlannedStopSparesOnlyDaemonsThatDetachLater(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The main process and its two children run the same script, but under the given name. Neither exits by
+// itself, so the log shows who gets TERM first.
+func TestPlannedStopSignalsOnlyTheMainProcessUnlessItIsAShell(t *testing.T) {
+	t.Parallel()
+	for program, wantMainSignal := range map[string]syscall.Signal{
+		"worker": syscall.SIGTERM, "publish": syscall.SIGTERM, "/opt/sh/worker": syscall.SIGTERM,
+		"/bin/sh": 0, "-bash": 0, "ksh93": 0,
+	} {
+		t.Run(program, func(t *testing.T) {
+			t.Parallel()
+			g, dir := startFamilyAs(t, program)
+			g.StopAsPlanned(guard.PlannedStop{MainFirst: true})
+			if wantMainSignal == 0 {
+				awaitChildTerms(t, dir)
+			} else {
+				await(t, dir+"/log", "main TERM\n")
+			}
+			if err := os.WriteFile(dir+"/exit", nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			want := guard.Result{Planned: true, MainSignal: wantMainSignal, Widened: wantMainSignal != 0}
+			if r := result(t, g); r != want {
+				t.Errorf("Result = %+v, want %+v", r, want)
+			}
+			awaitChildTerms(t, dir)
+		})
+	}
+}
+
+// The main process neither exits nor stops its children. A second request limits a stop that had no limit.
+func TestChildrenOfAStubbornMainProcessGetTERMBeforeKILL(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	g, dir := startFamilyAs(t, "supervisor")
+	g.StopAsPlanned(guard.PlannedStop{MainFirst: true})
+	await(t, dir+"/log", "main TERM\n")
+	g.StopAsPlanned(guard.PlannedStop{MainFirst: true, Timeout: 5 * time.Second})
+	if r := result(t, g); !r.Widened || !r.Killed || r.Stopped {
+		t.Errorf("Result = %+v, want TERM to all processes and then KILL, with the lock still held", r)
+	}
+}
+
+func startFamilyAs(t *testing.T, program string) (g *guard.Guard, dir string) {
+	t.Helper()
+	dir = t.TempDir()
+	g, err := run(t, parentAndChildren, func(c *guard.Config) {
+		c.Args[0] = program
+		c.Env = append(c.Env, "D="+dir)
+		c.Grace = time.Hour
+		c.All = true
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	await(t, dir+"/ready", "\n\n\n")
+	return g, dir
+}
+
+func awaitChildTerms(t *testing.T, dir string) {
+	t.Helper()
+	testenv.Eventually(t, "each child has got one TERM", func() bool {
+		log, _ := os.ReadFile(dir + "/log")
+		return strings.Count(string(log), "child TERM") == 2
+	})
 }

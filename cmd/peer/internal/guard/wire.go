@@ -24,7 +24,8 @@ type order struct {
 	Signal int       `json:"signal,omitempty"`
 	Run    *runOrder `json:"run,omitempty"`
 
-	Signalled bool `json:"signalled,omitempty"` // a signal to the holder caused this orderGracefulStop
+	Signalled bool `json:"signalled,omitempty"`  // a signal to the holder caused this orderGracefulStop
+	MainFirst bool `json:"main_first,omitempty"` // see PlannedStop
 }
 
 const (
@@ -49,7 +50,8 @@ type runOrder struct {
 	Holder int               `json:"holder"` // the holder's process ID
 	Hold   lockclient.Handle `json:"hold"`   // the lock to release if the holder dies
 
-	NoTerminal bool // never give the command the controlling terminal
+	NoTerminal     bool          // never give the command the controlling terminal
+	BackgroundWait time.Duration // see Config
 }
 
 // report is a message from the guard to the holder.
@@ -67,19 +69,20 @@ type report struct {
 }
 
 const (
-	reportStarting      = "starting"  // the command may run from now on
-	reportStarted       = "started"   // the command runs as PID in Group
-	reportFailed        = "failed"    // the command could not be started; with Code, Text and Errno
-	reportSuspended     = "suspended" // the terminal stopped the command by Signal
-	reportStopping      = "stopping"  // the guard has begun to stop the command
-	reportGracefulStop  = "planned"   // the guard has begun a graceful stop (orderGracefulStop)
-	reportMainSignalled = "main"      // only the command's main process has got Signal
-	reportWidened       = "widened"   // after reportMainSignalled, TERM was sent to all processes
-	reportKilled        = "killed"    // KILL was sent to the command or a leftover process
-	reportCleanup       = "cleanup"   // TERM was sent to processes that the command left running when it ended
-	reportKillDenied    = "defied"    // the command runs as another user and could not be killed
-	reportEnded         = "ended"     // the command has ended with Code, or by Signal
-	reportGone          = "gone"      // nothing of the command is left; the guard waits for orderDismiss
+	reportStarting      = "starting"   // the command may run from now on
+	reportStarted       = "started"    // the command runs as PID in Group
+	reportFailed        = "failed"     // the command could not be started; with Code, Text and Errno
+	reportSuspended     = "suspended"  // the terminal stopped the command by Signal
+	reportStopping      = "stopping"   // the guard has begun to stop the command
+	reportGracefulStop  = "planned"    // the guard has begun a graceful stop (orderGracefulStop)
+	reportMainSignalled = "main"       // only the command's main process has got Signal
+	reportWidened       = "widened"    // after reportMainSignalled, TERM was sent to all processes
+	reportKilled        = "killed"     // KILL was sent to the command or a leftover process
+	reportCleanup       = "cleanup"    // TERM was sent to processes that the command left running when it ended
+	reportUnfinished    = "unfinished" // the wait for background processes has ended; Text names those that still run
+	reportKillDenied    = "defied"     // the command runs as another user and could not be killed
+	reportEnded         = "ended"      // the command has ended with Code, or by Signal
+	reportGone          = "gone"       // nothing of the command is left; the guard waits for orderDismiss
 )
 
 // readMessage returns the next order or report. It clears the line, which may contain secrets.
@@ -96,11 +99,14 @@ func readMessage[T order | report](in *bufio.Reader) (T, error) {
 	return m, nil
 }
 
+// noDeadline is a time that never comes.
+const noDeadline = math.MaxInt64
+
 // toBootClock converts a time of this process to the machine's clock. It reads that clock
 // first, so that a delay makes the result earlier, never later. The zero time means never.
 func toBootClock(t time.Time) int64 {
 	if t.IsZero() {
-		return math.MaxInt64
+		return noDeadline
 	}
 	now := clock()
 	return now + int64(time.Until(t))

@@ -35,6 +35,9 @@ type Attempt struct {
 	guards  guardStarter
 	systemd *sdnotify.Unit // nil unless `peer elect` runs under systemd
 	streams streams
+
+	// keepsLockAfter reports whether Run leaves the lock held after it has ended with err. It may be nil.
+	keepsLockAfter func(err error) bool
 }
 
 // streams are the standard files of COMMAND. It inherits those that are nil.
@@ -147,6 +150,9 @@ func (a *Attempt) start(title string, tie locker.Tie, deadlines lockclient.Deadl
 	cfg.Grace = a.spec.Grace
 	cfg.Deadlines = deadlines
 	cfg.All = a.role != roleJob // a surviving daemon would run alongside the election's next owner
+	if a.role == roleJob {
+		cfg.BackgroundWait = backgroundWait
+	}
 	cfg.Env = slices.Concat(cfg.Env, env, ctl.Env)
 	cfg.NoTerminal = ctl.Suspend == nil
 	g, err := a.guards.Start(cfg)

@@ -51,7 +51,7 @@ func newStage(r role) *stage {
 	s := &stage{history: recorder.New(), signals: make(chan os.Signal, 1), lost: make(chan struct{}), done: make(chan struct{})}
 	s.lease = lockclient.Lease{Sent: time.Now(), TTL: 15 * time.Second}
 	s.attempt = newAttempt(&Spec{
-		Request: locker.Request{Name: "demo", TTL: s.lease.TTL}, Args: []string{"work"}, Grace: 5 * time.Second, StopTimeout: time.Minute,
+		Request: locker.Request{Name: "demo", TTL: s.lease.TTL}, Args: []string{"work"}, Grace: 5 * time.Second,
 		Out: &output.Printer{Name: "lock", Stderr: io.Discard},
 	}, s, attemptOptions{role: r, guards: stageGuard{s}})
 	return s
@@ -164,6 +164,31 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			play:  func(s *stage, _ context.CancelCauseFunc) { s.commandEnds(guard.Result{Code: 3}) },
 			steps: "release, dismiss", code: 3, report: "job exited 3",
 		},
+		"background processes do not finish": {
+			play:  func(s *stage, _ context.CancelCauseFunc) { s.commandEnds(guard.Result{Unfinished: "xz"}) },
+			steps: "release, dismiss", code: exit.Overran, report: "job exited 124 its background processes did not finish",
+		},
+		"COMMAND fails, and its background processes do not finish": {
+			play:  func(s *stage, _ context.CancelCauseFunc) { s.commandEnds(guard.Result{Code: 3, Unfinished: "xz"}) },
+			steps: "release, dismiss", code: 3, report: "job exited 3 its background processes did not finish",
+		},
+		"a signal ends the wait for background processes": {
+			play: func(s *stage, _ context.CancelCauseFunc) {
+				s.change(func() { s.signals <- syscall.SIGINT })
+				s.commandEnds(guard.Result{Unfinished: "xz"})
+			},
+			steps: "signal 2, release, dismiss", code: 130, report: "job exited 130 peer got SIGINT, and passed it on interrupt",
+		},
+		"a leader fails its check while SIGTERM stops it": {
+			role: roleLeader,
+			play: func(s *stage, stop context.CancelCauseFunc) {
+				s.change(func() { s.signals <- syscall.SIGTERM })
+				s.change(func() { stop(&elector.StopError{Hung: true}) })
+				s.commandEnds(planned)
+			},
+			steps: "planned stop within 0s, planned stop within 1m0s, release, dismiss", code: exit.Failed,
+			report: "leader yielded 0 its check has not passed for the time of --failover-after hung",
+		},
 		"a signal that is passed on": {
 			play: func(s *stage, _ context.CancelCauseFunc) {
 				s.change(func() { s.signals <- syscall.SIGINT })
@@ -247,7 +272,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 				s.change(func() { s.signals <- syscall.SIGTERM })
 				s.commandEnds(guard.Result{Code: 130, Planned: true, MainSignal: syscall.SIGINT, Foreground: true})
 			},
-			steps: "signal 2 to the main process, planned stop within 1m0s, release, dismiss",
+			steps: "signal 2 to the main process, planned stop within 0s, release, dismiss",
 			code:  143, report: "leader exited 143 peer got SIGTERM, and passed it on signal",
 		},
 		"a hang gets only TERM and the grace": {
@@ -270,6 +295,9 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 				synctest.Wait()
 				tt.play(s, stop)
 				s.check(t, <-ended, tt.steps, tt.code, tt.report)
+				if waits := s.config.BackgroundWait == time.Minute; waits != (tt.role == roleJob) {
+					t.Errorf("Config.BackgroundWait = %v, want a minute only for a job", s.config.BackgroundWait)
+				}
 				if stopsDaemons := s.config.All; stopsDaemons != (tt.role != roleJob) {
 					t.Errorf("Config.All (stop daemons) = %v, want it false only for a job", stopsDaemons)
 				}

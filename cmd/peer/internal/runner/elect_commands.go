@@ -148,11 +148,7 @@ func (c *commandRunner) runLeader(ctx context.Context, lock *electedLock, term e
 		return elector.Result{EndsCandidate: true, Err: exit.BySignal(exitSignal)}
 	case stopped:
 		return elector.Result{Outcome: rules.Stopped}
-	case err == nil && c.options.Restart && c.sigs.lastTerminating() == 0:
-		c.spec.Out.Note("COMMAND exited with status 0, so this process is no longer a candidate for %s; "+
-			"--restart applies only to failures (see `peer help leaders`)", output.Cell(lock.Name()))
-		return elector.Result{EndsCandidate: true}
-	case err == nil || exitSignal != 0 || !c.options.Restart:
+	case exitSignal != 0 || !c.options.Restart:
 		return elector.Result{EndsCandidate: true, Err: err}
 	}
 	return c.spec.resultOf(err)

@@ -96,11 +96,16 @@ func (s *Spec) commandError(res guard.Result, err error) error {
 		return exit.WithCode(res.Code, fmt.Errorf("%s: %w", s.Out.Name, err))
 	case isTerminating(sig):
 		return &exit.Error{Code: res.Code, Signal: sig, FromKeyboard: typed}
+	case res.Code == exit.OK && res.Unfinished != "":
+		return errors.Join(exit.WithCode(exit.Overran, nil), errUnfinished) // showCleanup has the message
 	case res.Code != 0:
 		return exit.WithCode(res.Code, nil)
 	}
 	return nil
 }
+
+// errUnfinished means that COMMAND has exited with status 0, but its background processes had to be stopped.
+var errUnfinished = errors.New("its background processes did not finish")
 
 // interruptedAtTerminal reports whether COMMAND ended because of ^C or ^\ at the terminal.
 func interruptedAtTerminal(err error) bool {

@@ -21,7 +21,8 @@ func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 	spec.unignoreStopSignal()
 	giveUpAt := time.Now().Add(spec.ConnectWait)
 	open := func() (locker.Locker, error) { return openLocker(ctx, connector, spec) } // it may have to ask the agent
-	locks, err := retryWhileAgentIsDown(sigs, open, func(error) bool { return time.Now().Before(giveUpAt) })
+	boot := newBootWait(spec)
+	locks, err := retryWhileAgentIsDown(sigs, open, func(why error) bool { return time.Now().Before(giveUpAt) || boot.continuesAfter(why) })
 	if spec.ConnectWait > 0 && locker.AgentGone(err) {
 		return exit.WithCode(exit.Unavailable, err)
 	}
@@ -34,6 +35,12 @@ func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 	attempt := NewAttempt(spec, locks)
 	defer attempt.Close()
 	held, err := attempt.Acquire(ctx, sigs.exceptReloads)
+	for boot.continuesAfter(err) {
+		if s := sleepUnlessSignaled(sigs.exceptReloads, locker.AgentRetryInterval); s != 0 {
+			return exit.BySignal(s)
+		}
+		held, err = attempt.Acquire(ctx, sigs.exceptReloads)
+	}
 	if err != nil {
 		timeout = leaveQueueTimeout
 		return err

@@ -92,17 +92,27 @@ func (p progress) showRenewal(previous, current error) {
 	p.showRetry("renew", current)
 }
 
-// showCleanup tells the user if COMMAND's background processes were stopped. It does so only on a
-// terminal, because a harmless tee(1) would otherwise cause cron mail.
-func (p progress) showCleanup(res guard.Result) {
-	if !res.CleanedUp || !output.IsTerminal(p.spec.Out.Stderr) {
-		return
+// showBackgroundWait explains why a job has not ended with its COMMAND. It does so only on a terminal,
+// because under cron any output causes a mail.
+func (p progress) showBackgroundWait() {
+	if output.IsTerminal(p.spec.Out.Stderr) {
+		p.spec.Out.Note("COMMAND has exited; waiting for its background processes")
 	}
+}
+
+// showCleanup tells the user if COMMAND's background processes were stopped.
+func (p progress) showCleanup(res guard.Result) {
 	subject := "COMMAND"
 	if p.isShard {
 		subject = output.Cell(p.name) + ": " + subject
 	}
-	p.spec.Out.Note("%s has exited, so its background processes were stopped; to let them finish, see `peer help cron`", subject)
+	switch {
+	case res.Unfinished != "":
+		p.spec.Out.Note("COMMAND has exited, but its background processes did not finish and were stopped: %s; "+
+			"make COMMAND wait for them or stop them, or start a daemon with `setsid --fork`", res.Unfinished)
+	case res.CleanedUp:
+		p.spec.Out.Note("%s has exited, so its background processes were stopped", subject)
+	}
 }
 
 // showFailedStop tells the user that COMMAND has exited with an error while it was being stopped.

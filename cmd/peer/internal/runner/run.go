@@ -3,6 +3,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -83,6 +84,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 	seen := a.supervise(ctx, held, deadlines, g, ctl)
 	res, gerr := g.Result()
 	res = asAfterTerm(res)
+	res = asInterrupted(res, seen.forwarded)
 	end := endingOf(res, seen, stopErrorOf(context.Cause(ctx)).Restart)
 	var report api.RunReport
 	switch end {
@@ -116,13 +118,14 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 	case endedByLoss, endedByLostRestart:
 		return a.finishLostRun(held, seen, res)
 	}
-	if err := a.releaseAfterRun(ctx, held, run, seen, ctl); err != nil {
-		return err
-	}
+	result := a.spec.commandError(res, gerr)
 	if end == endedByLimit {
-		return exit.WithCode(exit.Overran, fmt.Errorf("%s: %s was stopped: %s", a.spec.Out.Name, a.request.Name, report.Reason))
+		result = exit.WithCode(exit.Overran, fmt.Errorf("%s: %s was stopped: %s", a.spec.Out.Name, a.request.Name, report.Reason))
 	}
-	return a.spec.commandError(res, gerr)
+	if a.keepsLockAfter != nil && a.keepsLockAfter(result) {
+		return result
+	}
+	return cmp.Or(a.releaseAfterRun(ctx, held, run, seen, ctl), result)
 }
 
 // releaseAfterRun releases held, unless it is a shard's. It returns an error only if the lock turns out to have

@@ -34,11 +34,13 @@ func (s *Spec) plannedStop(hung bool) guard.PlannedStop {
 	if hung {
 		return guard.PlannedStop{Timeout: s.Grace}
 	}
-	fallback := s.Grace
-	if s.MaxRun > 0 {
-		fallback = DefaultStopTimeout
-	}
-	return guard.PlannedStop{Timeout: cmp.Or(s.StopTimeout, fallback), MainSignal: s.mainSignal()}
+	return guard.PlannedStop{Timeout: cmp.Or(s.StopTimeout, DefaultStopTimeout), MainSignal: s.mainSignal(), MainFirst: true}
+}
+
+// stopOnTerm returns the planned stop for a SIGTERM to this process. Without --stop-timeout, the sender
+// decides how long to wait.
+func (s *Spec) stopOnTerm() guard.PlannedStop {
+	return guard.PlannedStop{Timeout: s.StopTimeout, MainSignal: s.mainSignal(), MainFirst: true, Signalled: true}
 }
 
 // unignoreStopSignal keeps COMMAND from inheriting its stop signal as ignored, as it would SIGINT
@@ -63,6 +65,16 @@ func asAfterTerm(res guard.Result) guard.Result {
 	return res
 }
 
+// asInterrupted makes a run end by the signal that has cut short the wait for its background processes, so that a
+// calling script stops at Ctrl-C.
+func asInterrupted(res guard.Result, forwarded syscall.Signal) guard.Result {
+	if res.Unfinished != "" && forwarded != 0 {
+		res.Signal = forwarded
+		res.Code = 128 + int(forwarded)
+	}
+	return res
+}
+
 // killReason says why a process of COMMAND was killed, and which signal it had got before.
 func (s *Spec) killReason(res guard.Result, hung bool) string {
 	first := "TERM"
@@ -80,7 +92,7 @@ func (s *Spec) killReason(res guard.Result, hung bool) string {
 		return "it had not exited after TERM by the time the lock ended"
 	case res.Stopped:
 		return fmt.Sprintf("it had not exited after %s by the time the lock ended", first)
-	case res.Widened:
+	case res.Widened && res.MainSignal != syscall.SIGTERM:
 		return fmt.Sprintf("it got TERM, but had not ended %v after COMMAND's main process got %s; %s sets that time", timeout, first, flag)
 	}
 	return fmt.Sprintf("it had not ended %v after %s; %s sets that time", timeout, first, flag)

@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/lockclient"
@@ -35,7 +34,8 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 	var renewErr error   // the first error of the current series of failed renewals
 	stopping := false    // SIGTERM has begun a planned stop
 	killed := g.Killed()
-	var limit, killOverdue <-chan time.Time
+	exited := g.Exited()
+	var limit, killOverdue, backgroundIsSlow <-chan time.Time
 	if a.spec.MaxRun > 0 {
 		limit = time.After(a.spec.MaxRun)
 	}
@@ -43,13 +43,20 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 		select {
 		case <-g.Done():
 			return seen
+		case <-exited:
+			exited = nil
+			backgroundIsSlow = time.After(backgroundNoteDelay)
+		case <-backgroundIsSlow:
+			if a.role == roleJob && seen == (supervision{}) {
+				a.progress().showBackgroundWait()
+			}
 		case <-killed:
 			killed = nil
 			killOverdue = time.After(killTimeout)
 		case <-killOverdue:
 			a.progress().showSurvivors(g.Survivors())
 		case <-limit:
-			seen.overran = !stopping && !seen.lost && !hasExited(g)
+			seen.overran = !stopping && !seen.lost
 			if seen.overran {
 				g.StopAsPlanned(a.spec.plannedStop(false))
 			}
@@ -71,9 +78,8 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 		case <-done:
 			seen.cancelled = !seen.lost
 			done = nil
-			hung := stopErrorOf(context.Cause(ctx)).Hung
-			seen.hung = hung && !stopping
-			stop := a.spec.plannedStop(hung)
+			seen.hung = stopErrorOf(context.Cause(ctx)).Hung && !stopping // a program that is stopping may well fail its check
+			stop := a.spec.plannedStop(seen.hung)
 			stop.Signalled = ctl.got(syscall.SIGTERM)
 			g.StopAsPlanned(stop)
 		case <-lockLost:
@@ -87,9 +93,9 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 			if s == syscall.SIGTERM || s == syscall.SIGINT {
 				seen.forwarded = s.(syscall.Signal)
 			}
-			if s == syscall.SIGTERM && a.spec.StopTimeout > 0 {
+			if s == syscall.SIGTERM && a.stopsOnTerm() {
 				stopping = true
-				g.StopAsPlanned(guard.PlannedStop{Timeout: a.spec.StopTimeout, MainSignal: a.spec.mainSignal(), Signalled: true})
+				g.StopAsPlanned(a.spec.stopOnTerm())
 			} else {
 				g.Signal(s.(syscall.Signal))
 			}
@@ -106,14 +112,9 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 	}
 }
 
-// hasExited reports whether COMMAND's main process has ended. Others may still be cleaning up.
-func hasExited(g guarded) bool {
-	select {
-	case <-g.Exited():
-		return true
-	default:
-		return false
-	}
+// stopsOnTerm reports whether a SIGTERM to this process begins a planned stop, instead of being forwarded.
+func (a *Attempt) stopsOnTerm() bool {
+	return a.role == roleLeader || a.spec.StopTimeout > 0
 }
 
 // pollInterval returns the time until supervise next checks for a renewal. One process may have
@@ -125,6 +126,9 @@ func (a *Attempt) pollInterval(guardDeadlines lockclient.Deadlines, lost bool) t
 	}
 	return max(time.Until(guardDeadlines.Term)/3, shortest)
 }
+
+// backgroundNoteDelay is how long the wait for background processes may last before the user is told.
+const backgroundNoteDelay = 2 * time.Second
 
 // killInterval is the time between two SIGKILLs while processes of COMMAND remain. It is not
 // shorter, because each round scans all processes of the host.

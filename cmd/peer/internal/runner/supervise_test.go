@@ -36,9 +36,9 @@ func TestTimeLimitBeginsAPlannedStop(t *testing.T) {
 			result: guard.Result{Planned: true, Stopped: true},
 			steps:  "planned stop within 1m0s, ", code: exit.LockLost, report: `job lost 0 lock "demo" could not be renewed in time`,
 		},
-		"only a leftover outlasts the limit": {
-			justBefore: func(s *stage) { close(s.exited) }, result: guard.Result{Code: 3},
-			code: 3, report: "job exited 3",
+		"only a background process outlasts the limit": {
+			justBefore: func(s *stage) { close(s.exited) }, result: guard.Result{Planned: true, Unfinished: "xz"},
+			steps: "planned stop within 1m0s, ", code: exit.Overran, report: overran,
 		},
 		"COMMAND ends before the guard can stop it": {
 			steps: "planned stop within 1m0s, ", report: "job exited 0",

@@ -14,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
+	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/retry"
 )
 
@@ -25,6 +26,7 @@ type watcher struct {
 	lockers   *locker.Pool // nil without a lock
 	triggers  *triggerQueue
 	sigs      *Signals
+	kept      *watchLock // the lock of a failed event, until its next attempt
 }
 
 // Watch implements `peer watch`: it runs COMMAND (the user's program) for each user event, or for
@@ -43,6 +45,7 @@ func Watch(ctx context.Context, connector locker.Connector, spec *Spec, o WatchO
 	}
 	w.triggers = startTriggerQueue(ctx, connector, c, spec, o)
 	defer w.triggers.stop()
+	defer w.releaseKept()
 	return w.run(ctx)
 }
 
@@ -74,11 +77,12 @@ func (w *watcher) run(ctx context.Context) error {
 				return exit.BySignal(s)
 			}
 		}
-		current, ran, err := w.attempt(ctx, handledKey)
+		current, ran, err := w.attempt(ctx, handledKey, runs)
 		if ran {
 			runs++
 		}
-		senderMayRetry := ran && current.handler != nil // the event's sender got the result, so any retry is up to the sender
+		// The event's sender got the result, so any retry is up to the sender, unless other hosts must be held back.
+		senderMayRetry := ran && current.handler != nil && w.lockers == nil
 		exhausted := w.Attempts > 0 && runs >= w.Attempts
 		switch s := w.sigs.ExitSignal(err); {
 		case w.Once, interruptedAtTerminal(err):
@@ -87,12 +91,13 @@ func (w *watcher) run(ctx context.Context) error {
 			return exit.BySignal(s)
 		case first && err != nil && !retryable(err, ran):
 			return err
-		case err == nil, senderMayRetry, exhausted:
-			if err != nil && senderMayRetry {
+		case hasSucceeded(err), senderMayRetry, exhausted:
+			if !hasSucceeded(err) && senderMayRetry {
 				w.spec.Out.Note("%s; event %s will not be retried", w.spec.retryReason(err), current.key)
-			} else if err != nil {
+			} else if !hasSucceeded(err) {
 				w.spec.Out.Note("%s; event %s is given up after attempt %d", w.spec.retryReason(err), current.key, runs)
 			}
+			w.releaseKept()
 			runs = 0
 			handledKey = current.key
 			failures = 0
@@ -101,6 +106,9 @@ func (w *watcher) run(ctx context.Context) error {
 		default:
 			pause := watchBackoff.Jittered(failures)
 			w.spec.Out.Note("%s; retrying in %v", w.spec.retryReason(err), pause.Round(100*time.Millisecond))
+			if w.kept != nil && runs == 1 {
+				w.spec.Out.Note("keeping the lock %s, so that other hosts wait until event %s succeeds here", output.Cell(w.spec.Name), current.key)
+			}
 			if n := w.triggers.backlog(); n > 0 && ran && w.Attempts == 0 {
 				w.spec.Out.Note("events queued behind the failing event %s: %d; with --attempts N, peer would skip it after N failures", current.key, n)
 			}
@@ -113,13 +121,19 @@ func (w *watcher) run(ctx context.Context) error {
 	}
 }
 
+// hasSucceeded reports whether COMMAND has exited with status 0. It is then not run again, even if its
+// background processes had to be stopped.
+func hasSucceeded(err error) bool {
+	return err == nil || errors.Is(err, errUnfinished)
+}
+
 // watchBackoff is the pause after COMMAND has failed.
 var watchBackoff = retry.Backoff{First: time.Second, Max: time.Minute}
 
 // attempt runs COMMAND for the next trigger, unless its key is handledKey. It holds the lock during
-// the run, if there is one, and answers an event's sender that is waiting. It returns the trigger
-// and whether COMMAND has run.
-func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigger, ran bool, err error) {
+// the run, if there is one, and answers an event's sender that is waiting, unless there were earlier
+// runs. It returns the trigger and whether COMMAND has run.
+func (w *watcher) attempt(ctx context.Context, handledKey string, earlierRuns int) (current trigger, ran bool, err error) {
 	reapDaemons()
 	in, err := openStdinPipe()
 	if err != nil {
@@ -127,7 +141,7 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 	}
 	defer in.close()
 	files := streams{stdin: in.r}
-	output := func() []byte { return nil }
+	reply := func() []byte { return nil }
 	if w.Reply {
 		out, err := openReplyCapture(w.spec.Out.Stdout)
 		if err != nil {
@@ -135,27 +149,24 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 		}
 		defer out.w.Close()
 		files.output = out.w
-		output = out.close
+		reply = out.close
 	}
-	var locks *locker.Shared // nil without --lock
-	if w.lockers != nil {
-		locks = w.lockers.Get()
-		defer locks.Unref()
-	}
-	attempt := newAttempt(w.spec, locks, attemptOptions{streams: files})
+	lock := w.takeLock()
+	defer w.keepIfHeld(lock)
+	attempt := newAttempt(w.spec, lock.locks, attemptOptions{streams: files})
 	defer attempt.Close()
-	var held locker.Hold
-	if locks != nil {
-		held, err = attempt.Acquire(ctx, w.sigs.exceptReloads)
+	attempt.keepsLockAfter = w.holdsOthersBack
+	if lock.locks != nil && lock.held == nil {
+		lock.held, err = attempt.Acquire(ctx, w.sigs.exceptReloads)
 		if err != nil {
-			w.lockers.ReopenIfRefused(err, locks)
+			w.lockers.ReopenIfRefused(err, lock.locks)
 			return current, false, err
 		}
 	}
 	current = w.triggers.peek()
 	if current.key == handledKey {
-		if held != nil {
-			_ = locks.Release(held)
+		if lock.held != nil {
+			_ = lock.locks.Release(lock.held)
 		}
 		return current, false, nil
 	}
@@ -164,12 +175,12 @@ func (w *watcher) attempt(ctx context.Context, handledKey string) (current trigg
 	in.feed(current.body)
 	endRun := w.triggers.damper.beginRun()
 	defer endRun()
-	if held != nil {
-		err = attempt.Run(ctx, held, ctl)
+	if lock.held != nil {
+		err = attempt.Run(ctx, lock.held, ctl)
 	} else {
 		err = attempt.runUnlocked(w.Service, ctl)
 	}
-	if out := output(); current.handler != nil {
+	if out := reply(); current.handler != nil && earlierRuns == 0 {
 		code := exit.OK
 		if err != nil {
 			code, _ = exit.CodeOf(err)

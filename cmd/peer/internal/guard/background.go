@@ -1,0 +1,61 @@
+//go:build unix
+
+package guard
+
+import (
+	"path/filepath"
+	"slices"
+	"syscall"
+)
+
+// A command that exits by itself may leave work in the background, as `tee >(xz >f)` does. The guard
+// first waits for that work, and then cleans up: it sends TERM, and KILL a grace period later.
+
+// endingSignals are the signals with which a user ends a job.
+var endingSignals = []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP, syscall.SIGKILL}
+
+// mayAwaitBackground reports whether the command, which has ended with ws, gets Config.BackgroundWait.
+// It does after a failure too, because a background process may be about to log the error.
+func (s *supervisor) mayAwaitBackground(ws syscall.WaitStatus) bool {
+	wasEnded := ws.Signaled() && slices.Contains(endingSignals, ws.Signal())
+	hasTimedOut := ws.ExitStatus() == timeoutStatus && filepath.Base(string(s.cmd.Path)) == "timeout"
+	return s.cmd.BackgroundWait > 0 && !wasEnded && !hasTimedOut && !s.askedToStop && !s.interrupted
+}
+
+func (s *supervisor) awaitsBackground() bool { return s.backgroundUntil != 0 }
+
+// endBackgroundWait ends the wait, if there is one, and tells the holder which processes have not finished.
+func (s *supervisor) endBackgroundWait() {
+	if !s.awaitsBackground() {
+		return
+	}
+	s.backgroundUntil = 0
+	s.searchUntilDeadline(func() {
+		if names := s.nameUnfinished(); names != "" {
+			s.sendReport(report{Kind: reportUnfinished, Text: names})
+		}
+	})
+}
+
+// nameUnfinished names the running processes of the command that are not daemons, or returns "".
+func (s *supervisor) nameUnfinished() string {
+	if !subreaper && s.groupsAreRunning() {
+		return "its process group"
+	}
+	tree, ok := listedDescendants()
+	if !ok {
+		tree = descendants(0)
+	}
+	return nameProcesses(slices.DeleteFunc(tree, func(p process) bool {
+		isDaemon := !s.ownsGroup(p.group) && !s.sessions.endsWithCommand(p.session)
+		return isDaemon || p.dying
+	}))
+}
+
+// cleanUp stops what the command has left.
+func (s *supervisor) cleanUp() {
+	s.endBackgroundWait()
+	s.cleaningUp = true
+	s.killAt = clock() + int64(s.cmd.Grace)
+	s.terminate(true)
+}
