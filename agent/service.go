@@ -25,7 +25,7 @@ type ServiceConfig struct {
 	Tags   []string          `yaml:"tags"`
 	Weight *int              `yaml:"weight"` // 1 to 1000; default 1
 	Meta   map[string]string `yaml:"meta"`
-	Check  CheckConfig       `yaml:"check,omitempty"` // default: none, the service is always healthy
+	Check  CheckConfig       `yaml:"check,omitempty"` // default: none; only the port is watched
 	Checks []CheckConfig     `yaml:"checks"`          // further checks; the worst result counts
 	Local  bool              `yaml:"local"`           // for programs on this host only; not announced to other hosts
 

@@ -102,7 +102,7 @@ type ServiceInstance struct {
 	Local *LocalService `json:"local,omitempty"`
 }
 
-// ServiceHealth is the health of a service, or "" if it has no checks.
+// ServiceHealth is the health of a service, or "" if it has no checks and nothing is wrong with its port.
 type ServiceHealth string
 
 // The health of a service.
@@ -133,6 +133,7 @@ const (
 	CheckTTL  CheckKind = "ttl" // the service reports its health itself
 
 	CheckProcess CheckKind = "process" // the connection of an announced instance
+	CheckPort    CheckKind = "port"    // the port of an instance without checks; listed only while it is unhealthy
 )
 
 // CheckStatus is the last result of a check.

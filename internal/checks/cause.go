@@ -33,6 +33,7 @@ const (
 // The causes that the agent finds without a probe.
 const (
 	CausePortClosed     = "port closed"
+	CauseLoopbackOnly   = "listens only on loopback"
 	CauseProcessCrashed = "process crashed"
 	CauseProcessStopped = "process stopped"
 )

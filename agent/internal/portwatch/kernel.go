@@ -5,9 +5,14 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/peerhq/peer/internal/sockdiag"
 )
+
+// dialTimeout is short because a dial delays the poll. The kernel refuses or forwards a local
+// connection at once, unless a firewall drops it.
+const dialTimeout = 100 * time.Millisecond
 
 // Host provides the facts about this host's network.
 type Host interface {
@@ -15,6 +20,8 @@ type Host interface {
 	Listens(addr netip.AddrPort) (bool, error)
 	// Owns reports whether ip is known to be an address of this host.
 	Owns(ip netip.Addr) bool
+	// Accepts reports whether a TCP connection to addr, an address of this host, succeeds.
+	Accepts(addr netip.AddrPort) bool
 }
 
 // Kernel is the real Host. The zero value is ready, and must be closed after use.
@@ -33,12 +40,21 @@ func (k *Kernel) Listens(addr netip.AddrPort) (bool, error) {
 	return false, nil
 }
 
+// Accepts implements Host.
+func (*Kernel) Accepts(addr netip.AddrPort) bool {
+	conn, err := net.DialTimeout("tcp", addr.String(), dialTimeout)
+	if err == nil {
+		_ = conn.Close()
+	}
+	return err == nil
+}
+
 // Owns implements Host.
 func (*Kernel) Owns(ip netip.Addr) bool {
 	if ip.IsLoopback() {
 		return true
 	}
-	all, _ := net.InterfaceAddrs() // after an error, the instance is left to its probes
+	all, _ := net.InterfaceAddrs() // after an error, the port is not judged
 	return slices.ContainsFunc(all, func(a net.Addr) bool {
 		prefix, err := netip.ParsePrefix(a.String())
 		return err == nil && prefix.Addr() == ip

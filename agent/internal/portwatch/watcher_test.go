@@ -21,24 +21,33 @@ var (
 
 // world is a host with one server, which listens for the instances web and sibling.
 type world struct {
-	mu      sync.Mutex // the test holds it except while it sleeps
-	watcher *Watcher
-	stop    func()
-	addrs   map[string]netip.AddrPort
-	others  []netip.AddrPort
-	closed  bool
-	foreign bool
-	err     error
-	lookups int
-	changes int
-	log     strings.Builder
+	mu       sync.Mutex // the test holds it except while it sleeps
+	watcher  *Watcher
+	stop     func()
+	hostIP   netip.Addr
+	others   []netip.AddrPort
+	closed   bool
+	loopback bool // the server listens only there
+	dnat     bool // a rule forwards connections elsewhere
+	foreign  bool
+	dials    int
+	err      error
+	lookups  int
+	changes  int
+	log      strings.Builder
 }
 
-func (w *world) Listens(netip.AddrPort) (bool, error) {
+func (w *world) Listens(addr netip.AddrPort) (bool, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.lookups++
-	return !w.closed && w.err == nil, w.err
+	bound := !w.loopback || addr.Addr().IsLoopback()
+	return !w.closed && bound && w.err == nil, w.err
+}
+
+func (w *world) Accepts(netip.AddrPort) bool {
+	w.dials++
+	return w.dnat
 }
 
 func (w *world) Owns(netip.Addr) bool { return !w.foreign }
@@ -51,9 +60,9 @@ func (w *world) sleep(d time.Duration) {
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{addrs: map[string]netip.AddrPort{"web": web, "sibling": sibling}, others: []netip.AddrPort{remote}}
+	w := &world{hostIP: web.Addr(), others: []netip.AddrPort{remote}}
 	w.watcher = New(Config{
-		Addr:         func(key string) netip.AddrPort { return w.addrs[key] },
+		HostIP:       func() netip.Addr { return w.hostIP },
 		Replacements: func(string) []netip.AddrPort { return w.others },
 		OnChange:     func() { w.changes++ },
 		Logger:       hclog.New(&hclog.LoggerOptions{Output: &w.log}),
@@ -65,17 +74,30 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-// play runs the steps of a script. "ok", "warned" and "looping" wait 250 ms and check web's warning.
+// play runs the steps of a script. Those in findings wait 250 ms and check web's finding.
 func (w *world) play(t *testing.T, script string) {
 	t.Helper()
-	causes := map[string]string{
-		"ok": "", "warned": "nothing listens on port 80",
-		"looping": "port 80 keeps closing; the warning ends once it has been open for 10s",
+	findings := map[string]string{
+		"ok": " ", "warned": "warning nothing listens on port 80", "critical": "critical nothing listens on port 80",
+		"looping":  "warning port 80 keeps closing; the warning ends once it has been open for 10s",
+		"refusing": "warning port 80 is open only on loopback, so 192.0.2.1:80 refuses connections",
 	}
+	watch := func(i Instance, listened bool) func() { return func() { w.watcher.Watch(i, listened) } }
 	actions := map[string]func(){
+		"checked":      watch(Instance{Key: "web", Port: 80, WhenClosed: Avoid}, false),
+		"unchecked":    watch(Instance{Key: "web", Port: 80, WhenClosed: Remove}, false),
+		"remembered":   watch(Instance{Key: "web", Port: 80, WhenClosed: Remove}, true),
+		"announced":    watch(Instance{Key: "web", Port: 80}, false),
+		"local":        watch(Instance{Key: "web", Port: 80, Local: true, WhenClosed: Remove}, false),
+		"change-port":  watch(Instance{Key: "web", Port: 81, WhenClosed: Remove}, false),
+		"sibling":      watch(Instance{Key: "sibling", Port: 81, WhenClosed: Avoid}, false),
+		"loopback":     func() { w.loopback = true },
+		"wildcard":     func() { w.loopback = false },
+		"dnat":         func() { w.dnat = true },
+		"move-host":    func() { w.hostIP = netip.MustParseAddr("192.0.2.9") },
+		"own":          func() { w.foreign = false },
 		"pass":         func() { w.watcher.Passed("web", time.Now()) },
 		"slow-pass":    func() { w.watcher.Passed("web", time.Now().Add(-time.Second)) },
-		"sibling-pass": func() { w.watcher.Passed("sibling", time.Now()) },
 		"close":        func() { w.closed = true },
 		"open":         func() { w.closed = false },
 		"alone":        func() { w.others = nil },
@@ -83,50 +105,91 @@ func (w *world) play(t *testing.T, script string) {
 		"with-sibling": func() { w.others = []netip.AddrPort{sibling} },
 		"foreign":      func() { w.foreign = true },
 		"forbid":       func() { w.err = os.ErrPermission },
-		"deregister":   func() { delete(w.addrs, "web") },
-		"change-port":  func() { w.addrs["web"] = sibling },
+		"deregister":   func() { w.watcher.Forget("web") },
 		"5s":           func() { w.sleep(5 * time.Second) },
 		"stop":         w.stop,
 	}
 	for i, step := range strings.Fields(script) {
-		want, isCheck := causes[step]
+		want, isCheck := findings[step]
 		if !isCheck {
 			actions[step]()
 			w.sleep(0)
 			continue
 		}
 		w.sleep(250 * time.Millisecond)
-		if got, _ := w.watcher.Warning("web"); got.Cause != want {
-			t.Fatalf(`step %d: Warning("web").Cause = %q, want %q`, i+1, got.Cause, want)
+		if got, _ := w.watcher.Finding("web"); got.Health+" "+got.Output != want {
+			t.Fatalf(`step %d: Finding("web") = %+v, want %q`, i+1, got, want)
 		}
 	}
 }
 
-var crashLoop = "pass " + strings.Repeat("close warned open ok ", 5) + "close looping "
+var crashLoop = "checked " + strings.Repeat("close warned open ok ", 5) + "close looping "
 
 func TestWatcherWarnsOnlyWhenAKnownLocalListenerCloses(t *testing.T) {
 	for name, script := range map[string]string{
-		"restart":                     "pass ok close warned 5s warned open ok",
-		"no probe has passed":         "ok close ok",
-		"another host":                "foreign pass close ok",
-		"address floats away":         "pass foreign close ok",
-		"DNAT":                        "close pass ok open ok close ok",
-		"DNAT replaces the listener":  "pass close warned 5s pass ok",
-		"probe outlasts the listener": "pass close slow-pass warned slow-pass warned",
-		"probe sees the return first": "pass close warned 5s open pass ok close warned",
-		"lookups are forbidden":       "forbid pass close ok",
-		"lookups fail while open":     "pass forbid ok",
-		"lookups fail while closed":   "pass close warned forbid open warned pass ok",
-		"only instance":               "alone pass close ok with-remote 5s ok open ok close warned",
-		"the other instance follows":  "pass close warned alone 5s warned",
-		"two ports of one server":     "with-sibling pass sibling-pass close ok",
-		"deregistered":                "pass close warned deregister ok",
-		"new port":                    "pass close warned change-port ok",
-		"agent stops":                 "pass close warned stop warned",
-		"occasional restarts":         "pass " + strings.Repeat("close warned open ok 5s 5s ", 10),
+		"restart":                     "checked ok close warned 5s warned open ok",
+		"never listened":              "close checked ok 5s ok",
+		"another host":                "foreign checked close ok",
+		"address floats away":         "checked foreign close ok",
+		"DNAT":                        "close dnat checked pass ok open ok close ok",
+		"DNAT replaces the listener":  "checked close warned 5s pass ok",
+		"probe outlasts the listener": "checked close slow-pass warned slow-pass warned",
+		"probe sees the return first": "checked close warned 5s open pass ok close warned",
+		"lookups are forbidden":       "forbid checked close ok",
+		"lookups fail while open":     "checked forbid ok",
+		"lookups fail while closed":   "checked close warned forbid open warned pass ok",
+		"only instance":               "alone checked close ok with-remote 5s ok open ok close warned",
+		"the other instance follows":  "checked close warned alone 5s warned",
+		"two ports of one server":     "with-sibling checked sibling close ok",
+		"deregistered":                "checked close warned deregister ok",
+		"new port":                    "checked close warned change-port ok",
+		"agent stops":                 "checked close warned stop warned",
+		"occasional restarts":         "checked " + strings.Repeat("close warned open ok 5s 5s ", 10),
 		"crash loop is fixed":         crashLoop + "open looping pass 5s looping 5s ok close warned open ok",
 		"crash loop gives up":         crashLoop + "5s 5s warned",
 		"crash loop is left alone":    crashLoop + "open looping alone ok close ok",
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { newWorld(t).play(t, script) })
+		})
+	}
+}
+
+func TestInstanceWithoutACheckFollowsItsPort(t *testing.T) {
+	for name, script := range map[string]string{
+		"killed":                   "unchecked ok close warned warned critical 5s 5s 5s critical open ok",
+		"only instance":            "alone unchecked close ok ok critical open ok",
+		"quick restart":            "alone unchecked close ok ok open ok",
+		"starts after registering": "close unchecked 5s ok open ok close warned warned critical",
+		"UDP":                      "close unchecked ok 5s 5s 5s ok",
+		"died with the agent down": "close remembered critical open ok",
+		"registered again":         "unchecked close 5s unchecked critical",
+		"loses its check":          "checked close 5s unchecked critical",
+		"registered afresh":        "unchecked close 5s deregister unchecked ok 5s ok",
+		"new port":                 "unchecked close 5s change-port ok 5s ok",
+		"host has a new address":   "unchecked close 5s move-host critical",
+		"moves behind DNAT":        "unchecked close 5s critical dnat 5s 5s ok",
+		"another host":             "foreign unchecked close 5s ok",
+		"address floats in":        "foreign unchecked own 5s 5s ok close 5s critical",
+		"slow crash loop":          "unchecked " + strings.Repeat("close warned warned critical open ok ", 5) + "close looping 5s looping open looping close 5s 5s critical",
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { newWorld(t).play(t, script) })
+		})
+	}
+}
+
+func TestListenerOnLoopbackGetsAWarningIfItsAddressRefuses(t *testing.T) {
+	for name, script := range map[string]string{
+		"its probes pass":           "loopback checked refusing pass refusing 5s 5s pass refusing wildcard ok",
+		"only instance":             "alone loopback unchecked refusing",
+		"bad deployment":            "unchecked close 5s critical loopback open refusing",
+		"killed":                    "loopback unchecked refusing close warned warned critical",
+		"announced before it opens": "close announced ok loopback open 5s refusing close 5s ok",
+		"forwarded":                 "dnat loopback unchecked ok 5s ok close 5s ok",
+		"forwarded later":           "loopback unchecked refusing dnat 5s 5s ok",
+		"for this host only":        "loopback local ok close 5s critical",
+		"another host":              "foreign loopback unchecked ok",
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { newWorld(t).play(t, script) })
@@ -138,8 +201,8 @@ func TestCrashLoopCausesFewChangesAndOneLogLine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.play(t, crashLoop+strings.Repeat("open looping pass close looping ", 1000))
-		if lines := strings.Count(w.log.String(), "\n"); w.changes != 11 || lines != 1 {
-			t.Errorf("the crash loop caused %d change notifications and %d log lines, want 11 notifications and 1 line", w.changes, lines)
+		if lines := strings.Count(w.log.String(), "\n"); w.changes != 12 || lines != 1 {
+			t.Errorf("the crash loop caused %d change notifications and %d log lines, want 12 notifications and 1 line", w.changes, lines)
 		}
 	})
 }
@@ -147,9 +210,9 @@ func TestCrashLoopCausesFewChangesAndOneLogLine(t *testing.T) {
 func TestLookupsStopAfterDeregistration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
-		w.play(t, "5s pass 5s deregister 5s 5s")
-		if want := 1 + 5*4 + 1; w.lookups != want || w.changes != 0 {
-			t.Errorf("got %d port lookups and %d change notifications, want %d lookups and no notification", w.lookups, w.changes, want)
+		w.play(t, "5s checked 5s deregister 5s 5s")
+		if want := 2 + 5*4; w.lookups != want || w.dials != 0 {
+			t.Errorf("got %d port lookups and %d connections, want %d lookups and no connection", w.lookups, w.dials, want)
 		}
 	})
 }

@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/checks"
@@ -46,8 +47,10 @@ func (r *Registry) Announcement() Announcement {
 			continue
 		}
 		s := h.announcedService(e)
-		if len(e.activeChecks()) > 0 {
-			s.Health, s.HealthCause = checks.Summarize(r.CheckStatuses(s.Key()))
+		statuses := r.CheckStatuses(s.Key())
+		hasPortFinding := len(statuses) == 1 && statuses[0].Kind == string(api.CheckPort) && !e.isAbandoned()
+		if len(e.activeChecks()) > 0 || hasPortFinding {
+			s.Health, s.HealthCause = checks.Summarize(statuses)
 		} else if e.hold != nil {
 			st := e.hold.status()
 			s.Health = st.Health

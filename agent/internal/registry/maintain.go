@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/diskqueue"
+	"github.com/peerhq/peer/agent/internal/sidefile"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/checks"
 )
@@ -20,18 +21,19 @@ const (
 )
 
 // maintainer does the background work of a Registry that may block on the disk: it removes
-// expired services, stores the health reports of TTL checks, and retries failed writes of the
-// state file.
+// expired services, stores the health reports of TTL checks and the ports that have listened, and
+// retries failed writes of the state file.
 type maintainer struct {
 	registry          *Registry
 	wake              signal
 	reports           reportFile
+	ports             *sidefile.File[storedPorts]
 	expiredConfigured map[string]bool // keys of configured services that have expired and are not announced
 }
 
 func (m *maintainer) run(ctx context.Context) {
 	for {
-		wait := min(m.expire(), m.reports.store(m.registry, false))
+		wait := min(m.expire(), m.reports.store(m.registry, false), m.storePorts())
 		if err := m.registry.flush(); errors.Is(err, diskqueue.ErrTimeout) {
 			wait = min(wait, time.Second) // the write may finish late and store a rejected change: overwrite it soon
 		} else if err != nil {

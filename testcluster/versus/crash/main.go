@@ -52,6 +52,7 @@ type registration struct {
 
 var (
 	held        = registration{method: "POST", path: "/v1/services/$service/hold", body: `{"port":$port}`}
+	unchecked   = registration{method: "PUT", path: "/v1/services/$service", body: `{"port":$port}`}
 	peerDefault = registration{
 		method: "PUT", path: "/v1/services/$service",
 		body: `{"port":$port,"check":{"http":"http://127.0.0.1:$port/"}}`,
@@ -72,6 +73,7 @@ var (
 
 var rows = []row{
 	{"hold", "killed: peer, held instance", syscall.SIGKILL, held},
+	{"port", "killed: peer, no check", syscall.SIGKILL, unchecked},
 	{"check", "killed: peer, default HTTP check", syscall.SIGKILL, peerDefault},
 	{"consul", "killed: Consul, HTTP check every 10 s", syscall.SIGKILL, consulDefault},
 	{"frozen", "frozen: peer, default HTTP check", syscall.SIGSTOP, peerDefault},

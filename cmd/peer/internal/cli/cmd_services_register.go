@@ -26,13 +26,12 @@ func registerCommand() *cmdline.Command {
 		Description: `
 Announces the service NAME, which runs on the agent's host, to the whole cluster. It
 replaces an earlier registration with the same name. If several instances run on one host,
-give each an --id. The registration survives a restart of the agent only if the agent has a
-data directory (the data_dir setting).
+give each an --id. The registration survives a restart of the agent.
 
 The agent checks the health of the service. --check takes http(s)://… (2xx passes, 429
 is a warning), tcp://HOST:PORT or grpc://HOST:PORT[/SERVICE]. With several checks the
-worst result counts; without any the service always passes. With --ttl the service
-reports its health itself, with ` + "`peer services pass NAME`" + `.
+worst result counts; without any, a closed port makes the service critical. With --ttl the
+service reports its health itself, with ` + "`peer services pass NAME`" + `.
 ` + "`peer help checks`" + ` explains headers, redirects and TLS.`,
 		Examples: `
 			peer services register web --port 8080 --check http://127.0.0.1:8080/healthz
