@@ -142,7 +142,8 @@ func (ss *sessions) addressFix() string {
 	if !ss.chooser.Bind.IsLoopback() {
 		return adviseAdvertise()
 	}
-	return ss.cfg.loopbackFix(ss.keys.Status().Encrypted)
+	status := ss.keys.Status()
+	return ss.cfg.loopbackFix(status.Encrypted && !ss.cfg.isLoopbackKey(status.Primary))
 }
 
 // loopbackFix is addressFix for a peer on loopback. That is the default without a key, so Bind may

@@ -103,7 +103,7 @@ func (c *Cluster) Stats() Stats {
 	c.mu.Unlock()
 	refusing, accepting := c.joiner.KeyRefusals()
 	s.SeedsRefusingKey = refusing
-	if m := c.joiner.RecentMismatch(keyStatus.Primary != ""); m != nil {
+	if m := c.joiner.RecentMismatch(keyStatus.Primary != "" && !c.cfg.isLoopbackKey(keyStatus.Primary)); m != nil {
 		s.Warnings = append(s.Warnings, Warning{Code: warning.GossipMismatch, Text: m.Text, Fix: m.Fix})
 	} else if len(refusing) > 0 && len(refusing) >= accepting { // fewer may just be recycled addresses
 		s.Warnings = append(s.Warnings, keyRefusedWarning(refusing, accepting))

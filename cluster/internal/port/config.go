@@ -21,6 +21,9 @@ type Config struct {
 	Label string
 	// Keys encrypts and decrypts the messages. Default: no encryption.
 	Keys Sealer
+	// IsLoopbackKey reports whether a key's fingerprint is that of cluster.Config.LoopbackKey. It only
+	// changes the advice after a failed join, and may be nil.
+	IsLoopbackKey func(fingerprint string) bool
 	// MaxNodes limits the nodes in one push/pull, memberlist's exchange of its full state. MaxFrame
 	// limits the bytes of one user (application) message on a TCP stream.
 	MaxNodes, MaxFrame int

@@ -32,10 +32,11 @@ const (
 // MismatchError is the cause of a failed join when the configurations do not match: the remote
 // member has another cluster label or another gossip key.
 type MismatchError struct {
-	Text            string // describes the mismatch
-	Fix             string // how to correct the local configuration
-	LocalKeyMissing bool   // the local member has no key and the remote one has
-	labelDiffers    bool
+	Text             string // describes the mismatch
+	Fix              string // how to correct the local configuration
+	LocalKeyMissing  bool   // the local member has no key and the remote one has
+	remoteKeyMissing bool
+	labelDiffers     bool
 }
 
 func (m *MismatchError) Error() string { return m.Text + ": " + m.Fix }
@@ -61,6 +62,8 @@ func (e *joinError) Unwrap() error { return e.err }
 
 // Dialled returns the address that could not be joined.
 func (e *joinError) Dialled() string { return e.addr.String() }
+
+const textNoLocalKey = "the cluster there is encrypted and this peer has no key"
 
 func fixCopyKey() string { return "copy a member's key file and pass it with " + naming.KeyFile() }
 
@@ -92,7 +95,30 @@ func (a *JoinAttempt) Done() { a.port.traces.Delete(a.Name) }
 // Explain turns err, memberlist's error for the failed exchange with addr, into one with
 // a cause and a fix.
 func (a *JoinAttempt) Explain(addr netip.AddrPort, err error) error {
-	return explainJoin(addr, err, a.trace, a.port.cfg.Label, a.port.cfg.Keys.PrimaryFingerprint())
+	cfg := &a.port.cfg
+	key := cfg.Keys.PrimaryFingerprint()
+	err = explainJoin(addr, err, a.trace, cfg.Label, key)
+	if m, ok := errors.AsType[*MismatchError](err); ok && m.KeyDiffers() {
+		m.adviseOnLoopbackKeys(cfg.IsLoopbackKey != nil && cfg.IsLoopbackKey(key), addr.Addr().IsLoopback())
+		return &joinError{addr, m}
+	}
+	return err
+}
+
+// adviseOnLoopbackKeys corrects m where either side may have a key that the agent has generated for
+// its user, and of which that user knows nothing.
+func (m *MismatchError) adviseOnLoopbackKeys(localGenerated, remoteOnLoopback bool) {
+	switch {
+	case localGenerated && m.remoteKeyMissing:
+		*m = MismatchError{Text: "the cluster there is not encrypted", Fix: "pass --gossip-insecure, or give all members one key with " + naming.KeyFile()}
+	case localGenerated:
+		*m = MismatchError{Text: textNoLocalKey + " file", Fix: fixCopyKey(), LocalKeyMissing: true}
+		if remoteOnLoopback {
+			m.Fix += "; agents of different users need one too"
+		}
+	case m.LocalKeyMissing && remoteOnLoopback:
+		m.Fix += "; if that agent has none, start it with --gossip-insecure"
+	}
 }
 
 // joinTrace records the dial and the answer of one attempt to join. memberlist passes the name
@@ -167,7 +193,7 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 	case len(t.answerStart) == 0:
 		return errorf("%w", explainNoAnswer(t.readErr))
 	case t.answerStart[0] == msgEncrypted && key == "", t.refusedWith(reasonKeyRequired) && key == "":
-		return errorf("%w", &MismatchError{Text: "the cluster there is encrypted and this peer has no key", Fix: fixCopyKey(), LocalKeyMissing: true})
+		return errorf("%w", &MismatchError{Text: textNoLocalKey, Fix: fixCopyKey(), LocalKeyMissing: true})
 	case t.refusedWith(reasonKeyRequired):
 		return errorf("the member there already requires encryption, and this one still sends plain text for members without the key: see `peer keyring list`")
 	case errors.Is(t.readErr, errWrongKey), t.refusedWith(reasonWrongKey):
@@ -182,6 +208,8 @@ func explainJoin(addr netip.AddrPort, err error, t *joinTrace, label, key string
 		return errorf("%w", &MismatchError{
 			Text: "the cluster there is not encrypted and this peer has a key" + fingerprintRemark(key),
 			Fix:  "give its members this peer's key file, or start this peer without " + naming.Choose("Config.Keys and ", "") + naming.KeyFile(),
+
+			remoteKeyMissing: true,
 		})
 	case t.answerStart[0] == msgError:
 		return errorf("refused by the peer there: %s", text.Safe(errorText(t.answerStart)))
