@@ -31,6 +31,7 @@ func (a *Agent) parts(r resolved) []part {
 		a.gossipPart(r),
 		a.healthChecksPart(),
 		a.rotationMemoryPart(),
+		a.absencePart(),
 		a.locksPart(),
 		a.monitorPart(),
 		a.dnsPart(),
@@ -90,6 +91,15 @@ func (a *Agent) rotationMemoryPart() part {
 		start: startFunc(func() { m.recent.Start(m.catalog) }),
 		stop:  stopFunc(func() { m.recent.Stop() }),
 		kill:  func() { m.recent.Kill() },
+	}
+}
+
+func (a *Agent) absencePart() part {
+	m := a.membership
+	return part{
+		start: startFunc(func() { m.absent.Start() }),
+		stop:  stopFunc(func() { m.absent.Stop() }),
+		kill:  func() { m.absent.Kill() },
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/absence"
 	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/cluster"
@@ -49,6 +50,7 @@ var (
 	descStalls         = desc("stalls_total", "Number of times that the agent's process stalled for a second or more.")
 	descStallSeconds   = desc("stall_seconds_total", "Total time that the agent's process spent in stalls of a second or more.")
 	descUnseen         = desc("members_unseen", "Members that this agent remembers from before its restart, and has not seen since.", "cluster")
+	descNotReturned    = desc("members_not_returned", "Members that stopped cleanly over ten minutes ago, and are not ephemeral.", "cluster")
 	descReclaimed      = desc("members_reclaimed", "Failed ephemeral members, or 0 if there are enough to suggest a partition.", "cluster")
 	descServices       = desc("services", "Services known in the cluster.", "cluster")
 	descDown           = desc("services_down", "Services without an instance in rotation, not counting drained services.", "cluster")
@@ -115,6 +117,8 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	count(descStalls, float64(s.Cluster.Stalls))
 	count(descStallSeconds, float64(s.Cluster.StalledMS)/1000)
 	gauge(descUnseen, float64(len(s.Cluster.Unseen)), s.Cluster.Label)
+	notReturned := absence.NotReturned(c.membership.cluster.View(), c.membership.cluster.Stats().Unseen, time.Now())
+	gauge(descNotReturned, float64(len(notReturned)), s.Cluster.Label)
 	gauge(descReclaimed, float64(countFailedReclaimed(c.membership.cluster.View())), s.Cluster.Label)
 	gauge(descServices, float64(s.Services.Known), s.Cluster.Label)
 	gauge(descDown, float64(len(s.Services.Down)), s.Cluster.Label)

@@ -29,7 +29,7 @@ func (mon *monitor) Ready() (bool, []api.Check) {
 // unprobedInstances returns the keys of this host's instances that were in rotation before the restart,
 // and are out of it only until their first probe. A rolling restart must not move on before that.
 func (ms *membership) unprobedInstances(stats cluster.Stats) (keys []string) {
-	if !stats.Restarted || time.Since(ms.started) >= firstProbeWait {
+	if !ms.restarted(stats) || time.Since(ms.started) >= firstProbeWait {
 		return nil
 	}
 	awaitsProbe := func(s checks.Status) bool { return s.Kind != string(api.CheckTTL) && s.Checked.IsZero() }

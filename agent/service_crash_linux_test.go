@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -86,6 +87,75 @@ func TestClosedPortSetsInstanceHealthToWarning(t *testing.T) {
 	}
 	defer restarted.Close()
 	awaitText(t, b.ConsulAddr(), "/v1/health/service/web?passing", `"Node":"a"`)
+}
+
+// A server without a check dies, and stays out of rotation through a restart of its agent. A service
+// that never had a TCP listener is left alone.
+func TestDeadServerWithoutACheckIsCriticalAcrossRestarts(t *testing.T) {
+	t.Parallel()
+	server, err := net.Listen("tcp", "127.0.0.89:0") // no other test can take a port at this address
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	addr := server.Addr().(*net.TCPAddr).AddrPort()
+	dataDir := t.TempDir()
+	configure := func(c *agent.Config) {
+		c.DataDir = dataDir
+		c.Consul.Addr = "127.0.0.1:0"
+		c.Services = []agent.ServiceConfig{{Name: "web", Addr: "127.0.0.89", Port: addr.Port()}, {Name: "statsd", Addr: "127.0.0.89", Port: 1}}
+	}
+	wantDown := func(a *agent.Agent, want ...string) {
+		t.Helper()
+		if got := a.Status(t.Context()).Services.Down; !slices.Equal(got, want) {
+			t.Errorf("services that are down = %v, want %v", got, want)
+		}
+	}
+	a := start(t, configure)
+	wantDown(a)
+	server.Close()
+	awaitText(t, a.HTTPAddr(), "/v1/status", "no instance of web is in rotation")
+	awaitCause(t, a, fmt.Sprint("nothing listens on port ", addr.Port()))
+
+	if err := a.Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	a = start(t, configure)
+	wantDown(a, "web")
+
+	restarted, err := net.Listen("tcp", addr.String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer restarted.Close()
+	awaitText(t, a.HTTPAddr(), "/v1/status", `"down":[]`)
+}
+
+// A server listens on 127.0.0.1, where its check passes, but is announced at the host's address.
+func TestServerOnLoopbackHasAWarningOnAllHosts(t *testing.T) {
+	t.Parallel()
+	addrs, _ := net.InterfaceAddrs()
+	own := slices.IndexFunc(addrs, func(a net.Addr) bool { return a.(*net.IPNet).IP.IsGlobalUnicast() })
+	if own < 0 {
+		t.Skip("this host has only loopback addresses")
+	}
+	server, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	web := agent.ServiceConfig{
+		Name: "web", Addr: addrs[own].(*net.IPNet).IP.String(), Port: server.Addr().(*net.TCPAddr).AddrPort().Port(),
+		Check: agent.CheckConfig{TCP: server.Addr().String()},
+	}
+	a := start(t, func(c *agent.Config) { c.Services = []agent.ServiceConfig{web} })
+	b := start(t, func(c *agent.Config) {
+		c.Name = "b"
+		c.Join = []string{a.GossipAddr()}
+	})
+	awaitText(t, a.HTTPAddr(), "/v1/services/web", "is open only on loopback")
+	awaitText(t, b.HTTPAddr(), "/v1/services/web", `"health":"warning"`)
+	awaitText(t, b.HTTPAddr(), "/v1/status", fmt.Sprintf("listens only on loopback: web on a (port %d)", web.Port))
 }
 
 func TestCheckOutputSaysThatAnnouncingProcessHasEnded(t *testing.T) {

@@ -9,12 +9,14 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/absence"
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/checks"
 	"github.com/peerhq/peer/internal/scanning"
 	"github.com/peerhq/peer/internal/warning"
 )
@@ -41,6 +43,9 @@ func (mon *monitor) start() {
 		Settings: mon.cfg.doctorSettings(nil), Version: mon.cfg.Version, Cluster: mon.membership.cluster,
 		Locks: mon.locks.client, Status: mon.statusWithoutDisk, Members: mon.membership.Members, NeedsAloneAfter: mon.membership.needsAloneAfter,
 		Summary: func() api.Status { return mon.buildStatus(redisView{}) }, Dial: mon.cfg.Seams.CheckDial, Services: mon.membership.catalog.KnownServices,
+	}
+	if mon.cfg.Seams.FS == nil {
+		c.DataDir = mon.membership.registry.DataDir()
 	}
 	if mon.cfg.Reload != nil {
 		var disk diskqueue.Queue // a separate queue, so that a hung diagnosis delays no reload
@@ -124,7 +129,7 @@ func (mon *monitor) buildStatus(inRedis redisView) api.Status {
 		Warnings: mon.warnings(v, cs),
 	}
 	if mon.membership.requireJoined() == nil { // until it has joined, the agent knows no remote services
-		mon.fillRotation(&s)
+		mon.fillRotation(&s, mon.membership.absent.Services(v, cs.Unseen))
 		s.Elections = mon.elections.Status(inRedis.knownElections(), v, inRedis.expected)
 	}
 	s.Locks.Host = inRedis.hostLocks(mon.cfg.Name)
@@ -148,24 +153,39 @@ func (mon *monitor) buildStatus(inRedis redisView) api.Status {
 }
 
 // fillRotation sets the number of members in rotation (eligible for load balancing) in s, and
-// lists the services that have critical instances, or no instance in rotation.
-func (mon *monitor) fillRotation(s *api.Status) {
+// lists the services that have critical instances, or no instance in rotation. absent has the services
+// that went with stopped agents.
+func (mon *monitor) fillRotation(s *api.Status, absent absence.Services) {
 	known := mon.membership.catalog.State()
 	s.Selector.Eligible = known.Find("").EligibleCount()
 	s.Services.Known = len(known.Services)
 	for _, service := range known.Services {
+		drainedThere, isAbsent := absent[service.Name]
 		switch {
 		case service.AnyEligible():
 			if service.CriticalRatio() > 0 {
 				degraded := api.DegradedService{Name: service.Name, Instances: len(service.Endpoints), InRotation: service.InRotationCount()}
 				s.Services.Degraded = append(s.Services.Degraded, degraded)
 			}
-		case service.Drained():
+		case service.Drained() && (drainedThere || !isAbsent):
 			s.Services.Drained = append(s.Services.Drained, service.Name)
 		default:
 			s.Services.Down = append(s.Services.Down, service.Name)
 		}
 	}
+	for name, drained := range absent {
+		if known.Find(name) != nil {
+			continue
+		}
+		s.Services.Known++
+		if drained {
+			s.Services.Drained = append(s.Services.Drained, name)
+		} else {
+			s.Services.Down = append(s.Services.Down, name)
+		}
+	}
+	slices.Sort(s.Services.Drained)
+	slices.Sort(s.Services.Down)
 }
 
 // unseenMembers converts the members that the agent remembers from an earlier run and has not seen
@@ -221,6 +241,8 @@ func (mon *monitor) warnings(v *cluster.View, cs cluster.Stats) []api.Warning {
 	out = append(out, mon.locks.warnings()...)
 	out = append(out, mon.doctor.Warnings()...)
 	out = append(out, nameCaseWarnings(v)...)
+	out = append(out, loopbackWarnings(v)...)
+	out = append(out, notReturnedWarnings(v, cs)...)
 	out = append(out, mon.dns.warnings()...)
 	if mon.cfg.Mode == api.ModeDev {
 		out = append(out, api.Warning{
@@ -254,6 +276,25 @@ func nameCaseWarnings(v *cluster.View) (out []api.Warning) {
 		}
 	}
 	return out
+}
+
+// loopbackWarnings warns about the instances that their hosts have found listening only on loopback.
+func loopbackWarnings(v *cluster.View) []api.Warning {
+	var instances []string
+	for _, m := range v.Members {
+		for _, s := range m.Services {
+			if m.Live() && s.HealthCause == checks.CauseLoopbackOnly {
+				instances = append(instances, fmt.Sprintf("%s on %s (port %d)", s.Key(), m.Name, s.Port))
+			}
+		}
+	}
+	if instances == nil {
+		return nil
+	}
+	return []api.Warning{{
+		Code: warning.ServiceAddress, Text: "other hosts cannot reach a server that listens only on loopback: " + text.ShortList(instances),
+		Fix: "make it listen on all addresses, or register it with `--local --at 127.0.0.1` if only its own host uses it",
+	}}
 }
 
 // droppedLogLines returns how many lines of the log were dropped.

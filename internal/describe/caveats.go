@@ -21,6 +21,7 @@ var warningCaveats = map[string]string{
 	warning.MajorityTooLow:     "Redis has too many servers",
 	warning.NoConnection:       "a member is unreachable",
 	warning.NotHeard:           "heartbeats are being lost",
+	warning.NotReturned:        "a stopped host has not returned",
 	warning.OutOfRotation:      "this member is out of rotation",
 	warning.PacketsLost:        "heartbeats are being lost",
 	warning.RedisDiffers:       "members do not share their locks",
@@ -30,6 +31,7 @@ var warningCaveats = map[string]string{
 	warning.RedisTLS:           "this host cannot log in to Redis",
 	warning.RedisReplication:   "a Redis server is missing",
 	warning.SeedsRefuseKey:     "there may be two clusters",
+	warning.ServiceAddress:     "a service listens only on loopback",
 	warning.ServicesDamaged:    "stored services were not restored",
 
 	warning.Advertise:         noCaveat,

@@ -28,6 +28,7 @@ const (
 	NameCase           = "name_case"           // Two members' names differ only in case, which DNS ignores.
 	NoConnection       = "no_connection"       // A member cannot reach a neighbour that the others keep in rotation.
 	NotHeard           = "not_heard"           // This member receives its neighbours' heartbeats, but most do not receive its own.
+	NotReturned        = "not_returned"        // A host has not returned ten minutes after its agent stopped cleanly.
 	OutOfRotation      = "out_of_rotation"     // This member keeps dropping out of rotation, and must wait to return.
 	PacketsLost        = "packets_lost"        // Most heartbeats between this member and its neighbours are lost or late.
 	RedisDiffers       = "redis_differs"       // Members keep their locks in different places, so two can hold the same lock.
@@ -35,6 +36,7 @@ const (
 	RedisNoFailover    = "redis_no_failover"   // Locks work now, but would not return if the Redis primary's host died.
 	ReloadRefused      = "reload_refused"      // The last reload failed, so the agent still uses its old settings.
 	SeedsRefuseKey     = "seeds_refuse_key"    // Half or more of the seeds refuse the gossip key; there may be two clusters.
+	ServiceAddress     = "service_address"     // An instance listens at a different address from the one announced.
 	ServiceCase        = "service_case"        // Two services' names differ only in case, so DNS finds only one.
 	ServiceClaimed     = "service_claimed"     // A registration has given an owner to a service that had none.
 	ServiceDuplicate   = "service_duplicate"   // A server is listed twice, by a registration and by an announcement.
@@ -58,7 +60,6 @@ const (
 	NotOK           = "not_ok"           // The status is not ok, for a reason that no other finding explains.
 	Port            = "port"             // The agent could not listen on one of its configured addresses.
 	Seed            = "seed"             // The agent cannot join through one of its seeds.
-	ServiceAddress  = "service_address"  // An instance listens at a different address from the one announced.
 	ServiceDown     = "service_down"     // A service has no instance in rotation.
 	Settings        = "settings"         // The settings contain an error.
 	SettingsWarning = "settings_warning" // The settings are valid, but probably not what you intended.

@@ -93,7 +93,7 @@ var minorities = []situation{
 		name:       "one of two hosts lost with its collector",
 		monitoring: discovered,
 		before: func(s *site) {
-			s.b.Leave()
+			s.retire(s.b)
 			s.c.register("payments")
 		},
 		then:   powerOffWithCollector,
@@ -103,13 +103,19 @@ var minorities = []situation{
 		name:       "service down on the only host",
 		monitoring: discovered,
 		before: func(s *site) {
-			s.b.Leave()
-			s.c.Leave()
+			s.retire(s.b)
+			s.retire(s.c)
 			s.a.register("payments")
 		},
 		then:   func(s *site) { s.a.stopServer("payments") },
 		alerts: []alert{fires(2*minute, paymentsDown), fires(9*minute, "warning PeerServiceDegraded cluster=east name=payments")},
 	},
+}
+
+// retire removes h from the cluster for good.
+func (s *site) retire(h *host) {
+	h.Leave()
+	s.must(s.a.Client().Forget(s.Context(), h.Name))
 }
 
 // idleB leaves b with no service, as a standby of the election.

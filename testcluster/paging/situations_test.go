@@ -184,7 +184,11 @@ var faults = []situation{
 		monitoring: discovered,
 		before:     billingOnlyOnC,
 		then:       func(s *site) { s.c.Stop() },
-		alerts:     []alert{fires(2*minute, "critical BillingMissing job=peer service=billing")},
+		alerts: []alert{
+			fires(2*minute, "critical BillingMissing job=peer service=billing"),
+			fires(2*minute, "critical PeerServiceDown cluster=east name=billing"),
+			fires(11*minute, "warning PeerMemberNotReturned cluster=east"),
+		},
 	},
 	{
 		// The instances expire after ten minutes. From then on, only the runbook's rule knows the service.
@@ -334,9 +338,21 @@ var ordinaryWork = []situation{
 	},
 	{
 		// The host stays in the fixed list of targets.
-		name:   "peer leave",
-		then:   func(s *site) { s.c.Leave() },
-		alerts: []alert{fires(6*minute, "warning PeerAgentDown cluster=east instance=c")},
+		name: "peer leave",
+		then: func(s *site) { s.c.Leave() },
+		alerts: []alert{
+			fires(6*minute, "warning PeerAgentDown cluster=east instance=c"),
+			fires(11*minute, "warning PeerMemberNotReturned cluster=east"),
+		},
+	},
+	{
+		name:   "the only host of a service restarts its agent for 20 seconds",
+		before: billingOnlyOnC,
+		then: func(s *site) {
+			s.c.Stop()
+			s.Sleep(20 * time.Second)
+			s.c.boot()
+		},
 	},
 	{
 		name:       "ephemeral host lost, discovered",
