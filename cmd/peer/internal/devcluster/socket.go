@@ -8,11 +8,33 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"syscall"
 	"time"
+
+	"github.com/peerhq/peer/agent/api"
 )
 
 const socketName = "peer.sock"
+
+// DefaultSocket returns a path at which this user's clients look for their agent, or "" if an agent
+// already listens at one of those. Clients need it on a host where the system's agent has run, because
+// they no longer trust the default port there. It is never the system's socket, which all users trust.
+func DefaultSocket() string { return defaultSocket(api.SocketDirs) }
+
+func defaultSocket(socketDirs func() []string) string {
+	dirs := socketDirs()
+	if slices.ContainsFunc(dirs, func(dir string) bool { return hasListener(filepath.Join(dir, socketName)) }) {
+		return ""
+	}
+	for _, dir := range dirs[1:] {
+		// socketDirs omits a directory that another user has created in the meantime.
+		if os.MkdirAll(dir, 0o755) == nil && slices.Contains(socketDirs(), dir) && canListenIn(dir) {
+			return filepath.Join(dir, socketName)
+		}
+	}
+	return ""
+}
 
 // PrivateSocket returns a path for the unix socket of the cluster that serves HTTP at addr, and a
 // function to call once the cluster has stopped. The path is in a temporary directory that only this
@@ -52,8 +74,7 @@ func stableSocket(addr string, parents ...string) string {
 		if !isPrivate(dir) || hasListener(path) {
 			return ""
 		}
-		// Try another name of the same length, so as not to disturb a copy that is just starting.
-		if canListen(filepath.Join(dir, rand.Text()[:len(socketName)])) {
+		if canListenIn(dir) {
 			return path
 		}
 		_ = os.Remove(dir) // fails unless it is empty
@@ -94,6 +115,11 @@ func socketUnder(parents ...string) (path string, remove func()) {
 		remove()
 	}
 	return "", func() {}
+}
+
+// canListenIn tries another name of the same length, so as not to disturb a copy that is just starting.
+func canListenIn(dir string) bool {
+	return canListen(filepath.Join(dir, rand.Text()[:len(socketName)]))
 }
 
 // canListen does to path what the agent will do. Some shared file systems refuse one of the steps.

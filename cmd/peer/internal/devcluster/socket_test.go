@@ -34,6 +34,21 @@ func TestSocketSkipsUnusableDirectories(t *testing.T) {
 	}
 }
 
+func TestDefaultSocketIsTheUsersAndYieldsToARunningAgent(t *testing.T) {
+	system := testenv.ShortDir(t)
+	user := filepath.Join(testenv.ShortDir(t), "peer")
+	dirs := func() []string { return []string{system, filepath.Join(os.DevNull, "unusable"), user} }
+	if got, want := defaultSocket(dirs), filepath.Join(user, socketName); got != want {
+		t.Errorf("defaultSocket = %q, want %q", got, want)
+	}
+	agent, err := net.Listen("unix", filepath.Join(system, socketName))
+	check(t, err)
+	defer agent.Close()
+	if got := defaultSocket(dirs); got != "" {
+		t.Errorf("defaultSocket beside a running agent = %q, want none", got)
+	}
+}
+
 const devAddr = "127.0.0.1:7980" // never opened
 
 func check(t *testing.T, err error) {
