@@ -46,6 +46,7 @@ func Start(cfg Config) (*Agent, error) {
 	}
 	// cfg.Seams holds the injected dependencies, such as the logger and the clock.
 	a := &Agent{cfg: cfg, logger: cmp.Or(cfg.Seams.Logger, hclog.NewNullLogger())}
+	r.loopbackKey = cfg.loopbackKey(a.logger)
 	a.log = newLogging(a.logger, cfg.Seams.Now)
 	limits := access.NewLimitLog(a.logger)
 	a.endpoint = &endpoint{cfg: &a.cfg, limits: limits, logger: a.logger}
@@ -53,7 +54,7 @@ func Start(cfg Config) (*Agent, error) {
 	a.membership.phase.Store(api.PhaseStarting)
 	a.locks = &locking{cfg: &a.cfg, limits: limits}
 	a.dns = &dnsEndpoint{membership: a.membership}
-	a.reloader = &reloader{cfg: &a.cfg, logger: a.logger, log: a.log, endpoint: a.endpoint, membership: a.membership, dns: a.dns}
+	a.reloader = &reloader{cfg: &a.cfg, logger: a.logger, log: a.log, endpoint: a.endpoint, membership: a.membership, dns: a.dns, loopbackKey: r.loopbackKey}
 	a.monitor = &monitor{cfg: &a.cfg, limits: limits, endpoint: a.endpoint, membership: a.membership, locks: a.locks, dns: a.dns, reloader: a.reloader}
 	a.lifecycle = &lifecycle{membership: a.membership, endpoint: a.endpoint, logger: a.logger, done: make(chan struct{}), left: make(chan struct{})}
 	if err := a.lifecycle.start(a.parts(r)); err != nil {

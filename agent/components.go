@@ -60,9 +60,11 @@ func (a *Agent) storedServicesPart(r resolved) part {
 		c := &a.cfg
 		a.registry = registry.Open(registry.Config{
 			Node: c.Name, SingleHost: c.singleHost(), Tags: c.Tags, Services: r.services,
-			DataDir: c.DataDir, FS: c.Seams.FS, Dial: c.Seams.CheckDial, Logger: a.logger, Replacements: a.membership.replacements,
+			DataDir: c.chooseDataDir(a.logger), FS: c.Seams.FS, Dial: c.Seams.CheckDial, Logger: a.logger, Replacements: a.membership.replacements,
 		})
-		c.DataDir = a.registry.DataDir()
+		if a.registry.DataDir() == "" { // another agent may have locked it
+			c.DataDir = noDataDir
+		}
 	}
 	return part{start: startFunc(open), stop: func(context.Context) error { return a.registry.Close() }}
 }

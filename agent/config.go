@@ -34,7 +34,7 @@ type Config struct {
 	HTTP        HTTPConfig        `yaml:"http"`         // the local endpoint
 	Join        []string          `yaml:"join"`         // seed addresses
 	Cluster     string            `yaml:"cluster"`      // label that keeps clusters apart; default "peer"
-	DataDir     string            `yaml:"data_dir"`     // keeps state over a restart; default: nothing is kept
+	DataDir     string            `yaml:"data_dir"`     // keeps state over a restart; "none" keeps nothing; default: see UserDefaults
 	EncryptFile string            `yaml:"encrypt_file"` // gossip keys, one base64 line each, first is primary
 	Insecure    bool              `yaml:"gossip_insecure"`
 	ForgetAfter time.Duration     `yaml:"forget_after"` // how long failed members are remembered; default 72h
@@ -55,6 +55,10 @@ type Config struct {
 	Mode    api.Mode `yaml:"-"` // default api.ModeAgent
 	Version string   `yaml:"-"` // of the binary
 	Seams   Seams    `yaml:"-"`
+	// UserDefaults adds two defaults of `peer agent`. Without DataDir, the agent stores its services,
+	// tags and drains below XDG_STATE_HOME. Without EncryptFile and Insecure, it encrypts gossip with a
+	// key that only this user's agents on this host share. Default: nothing is stored or encrypted.
+	UserDefaults bool `yaml:"-"`
 	// Reload reads the settings again, for Agent.Reload. Load sets it. Default: the
 	// settings cannot be reloaded.
 	Reload func() (Config, error) `yaml:"-"`
@@ -197,6 +201,8 @@ type resolved struct {
 	keys  [][]byte
 	token []byte
 	tls   *tls.Config
+
+	loopbackKey []byte // set only by Start, because it may create a file
 
 	access   access.Policy
 	services []registry.Service
@@ -365,7 +371,8 @@ func (c Config) cluster(r resolved) cluster.Config {
 		Label:       c.Cluster,
 		Keys:        r.keys,
 		KeyFile:     c.EncryptFile,
-		DataDir:     c.DataDir,
+		LoopbackKey: r.loopbackKey,
+		DataDir:     c.configuredDataDir(),
 		Tags:        c.Tags,
 		Version:     c.Version,
 		ForgetAfter: c.ForgetAfter,

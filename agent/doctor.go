@@ -31,7 +31,7 @@ func (c Config) doctorSettings(err error) doctor.Settings {
 		}
 	}
 	if c.Seams.FS == nil {
-		s.DataDir = c.DataDir
+		s.DataDir = c.configuredDataDir()
 	}
 	return s
 }

@@ -32,6 +32,8 @@ type reloader struct {
 	membership *membership
 	dns        *dnsEndpoint
 
+	loopbackKey []byte // the user's own gossip key, if the agent has started with it
+
 	current atomic.Pointer[Config]
 
 	mu          sync.Mutex         // held during a reload
@@ -144,6 +146,12 @@ func (r *reloader) readSettings() (Config, error) {
 			return next, next.origins.Locate(config.Wrong("encrypt_file", err))
 		}
 		ours = cluster.Fingerprint(keys[0])
+	}
+	if r.cfg.UserDefaults && next.wantsLoopbackKey() {
+		ours = "of its user"
+		if r.loopbackKey != nil {
+			ours = cluster.Fingerprint(r.loopbackKey)
+		}
 	}
 	if ours != theirs {
 		err = fmt.Errorf("after a restart this agent would have the gossip key %s, and the others have %s: see `peer help keys`",

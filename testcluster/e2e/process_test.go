@@ -212,7 +212,7 @@ func TestAgentWithUnwritableLogStillJoins(t *testing.T) {
 		other := w.Start(Spec{Name: "other"})
 		addr := "127.0.0.1:" + testenv.FreePort()
 		c := exec.Command(testenv.Binary(t), "agent", "--name", "deaf", "--bind", "127.0.0.1:"+testenv.FreePort(),
-			"--http", addr, "--socket", "none", "--data-dir", w.TempDir(), "--join", other.Addr())
+			"--http", addr, "--socket", "none", "--data-dir", w.TempDir(), "--gossip-insecure", "--join", other.Addr())
 		c.Stdout = full
 		c.Stderr = full
 		start := time.Now()

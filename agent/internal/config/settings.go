@@ -66,10 +66,11 @@ var Settings = []Setting{
 		Path: "encrypt_file", Flag: "encrypt-file", Help: "read the gossip key from `FILE` (see peer keygen)",
 		Example: "/var/lib/peer/gossip.key", Check: checkKeyFile, SecretFile: true,
 	},
-	{Path: "gossip_insecure", Flag: "gossip-insecure", Help: "allow gossip on a non-loopback address without a key, on a network you trust", Default: "false"},
+	{Path: "gossip_insecure", Flag: "gossip-insecure", Help: "allow gossip without a key, also beyond loopback, on a network you trust", Default: "false"},
 	{
 		Path: "data_dir", Flag: "data-dir",
-		Help: "keep known members, registered services, tags and drain status in `DIR` across restarts", Example: "/var/lib/peer",
+		Help:      "keep members, services, tags and drains in `DIR` across restarts; none keeps nothing",
+		UnsetHelp: "below ~/.local/state/peer, without the members", Example: "/var/lib/peer",
 	},
 	{Path: "forget_after", Help: "how long (`TIME`) to remember a member that has failed or left", Default: "72h"},
 	{Path: "key_grace", Help: "how long (`TIME`) to accept the old key after a key rotation, so that absent members can rejoin", Default: "72h"},
@@ -201,7 +202,7 @@ const servicesExample = `
     tags: [v2, traefik.enable=true]
     weight: 1                # 1 to 1000: its share of the requests
     meta: {path: /metrics}   # free text for clients
-    check:                   # one of http, tcp, grpc, ttl; default: none, always healthy
+    check:                   # one of http, tcp, grpc, ttl; default: only the port is watched
       http: http://127.0.0.1:8080/healthz
       interval: 10s
       timeout: 5s

@@ -55,6 +55,7 @@ func TestCheckHeadersStaySecret(t *testing.T) {
 name: checked
 bind: %s
 join: [%q]
+gossip_insecure: true
 data_dir: %s/data
 http: {addr: %q, socket: %[3]s/s, pprof: true}
 redis: {url: "unix://CANARY-5@%[3]s/no-redis"}

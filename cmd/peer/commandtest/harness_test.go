@@ -51,7 +51,7 @@ func peerLock(t testing.TB, r *testredis.Server, args ...string) *process {
 	p.Env = []string{
 		"PATH=" + os.Getenv("PATH"), "GORACE=" + os.Getenv("GORACE"), "HOME=" + os.Getenv("HOME"),
 		"PEER_CONFIG=" + emptyFile(t), "PEER_HTTP_ADDR=" + noAgent(), "PEER_NAME=here",
-		exitTimeoutVar + "=" + longExitTimeout,
+		exitTimeoutVar + "=" + longExitTimeout, "XDG_STATE_HOME=" + os.Getenv("XDG_STATE_HOME"),
 	}
 	if r != nil {
 		p.Env = append(p.Env, "PEER_REDIS_URL=redis://"+r.Addr())

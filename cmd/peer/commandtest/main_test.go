@@ -110,6 +110,7 @@ func TestScripts(t *testing.T) {
 			// Keep the host's own configuration file out of the test.
 			empty := filepath.Join(e.WorkDir, "no-settings.yaml")
 			e.Setenv("PEER_CONFIG", empty)
+			e.Setenv("XDG_STATE_HOME", filepath.Join(e.WorkDir, ".state"))
 			e.Setenv("GORACE", os.Getenv("GORACE"))
 			e.Setenv(exitTimeoutVar, longExitTimeout)
 			e.Setenv("NOBODY", freeAddr())

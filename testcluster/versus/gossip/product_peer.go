@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -35,9 +36,7 @@ func (p peerAgent) command(s spec) (*exec.Cmd, error) {
 	if s.Seed != "" {
 		args = append(args, "--join", net.JoinHostPort(s.Seed, gossipPort))
 	}
-	if s.Data != "" {
-		args = append(args, "--data-dir", s.Data)
-	}
+	args = append(args, "--data-dir", cmp.Or(s.Data, "none"))
 	if s.Key == "" {
 		args = append(args, "--gossip-insecure")
 	} else {

@@ -106,7 +106,7 @@ def running(*command: str) -> Iterator[None]:
 def main(peer: str, folder: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as unused:
         port = str(unused.getsockname()[1])
-    os.environ.update(PEER_REDIS_URL=f"redis://127.0.0.1:{port}", PEER_CONFIG=os.devnull)
+    os.environ.update(PEER_REDIS_URL=f"redis://127.0.0.1:{port}", PEER_CONFIG=os.devnull, PEER_DATA_DIR="none")
     with (
         running("redis-server", "--bind", "127.0.0.1", "--port", port, "--save", "", "--dir", folder),
         running(peer, "agent", "--bind=127.0.0.1:0", "--http=none", f"--socket={folder}/peer.sock"),

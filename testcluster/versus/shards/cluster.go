@@ -100,7 +100,7 @@ func (c *cluster) peerCommand(host int, args ...string) *exec.Cmd {
 	cmd := exec.Command(c.binary, args...)
 	cmd.Dir = c.dir
 	cmd.Env = []string{
-		"PATH=" + os.Getenv("PATH"), fmt.Sprint("HOST=", host), "PEER_CONFIG=" + os.DevNull,
+		"PATH=" + os.Getenv("PATH"), fmt.Sprint("HOST=", host), "PEER_CONFIG=" + os.DevNull, "PEER_DATA_DIR=none",
 		"PEER_REDIS_URL=unix://" + filepath.Join(c.dir, "redis.sock"),
 	}
 	if args[0] != "agent" {

@@ -41,9 +41,10 @@ also read PEER_HTTP_ADDR to find the agent. For those commands it can also be a 
 socket path, but the agent only uses a value of the form HOST:PORT. ` + "`peer config show`" + `
 prints the resulting settings, and ` + "`peer config validate`" + ` checks them.
 
-Without a gossip key the agent listens on loopback only. If a seed or Redis is unreachable,
-the agent starts anyway, reports the problem in its status, and keeps trying. If it is
-configured with an address that this host does not have yet, it waits for that address.
+Without a gossip key the agent listens on loopback only, and admits only agents of the same
+user. If a seed or Redis is unreachable, the agent starts anyway, reports the problem in its
+status, and keeps trying. If it is configured with an address that this host does not have
+yet, it waits for that address.
 
 On SIGTERM or SIGINT the agent tells the other members that it is leaving, and exits within
 five seconds. Its clients' locks remain held until they are released or expire. A second
@@ -110,6 +111,7 @@ func serveAgent(inv *invocation, stderr io.Writer, wrapWriter func(io.Writer) io
 	}
 	cfg := effective.Config
 	cfg.Version = readBuildInfo().Version
+	cfg.UserDefaults = true
 	queue := output.NewLogWriter(stderr)
 	defer queue.Close()
 	inv.Stderr = wrapWriter(queue)

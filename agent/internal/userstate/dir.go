@@ -1,0 +1,67 @@
+// Package userstate finds places for the files of an agent whose settings name none: a data directory
+// for each of the user's agents, and a gossip key that they all share.
+//
+// It uses no directory that another ordinary user controls, as HOME may be under sudo.
+package userstate
+
+import (
+	"errors"
+	"net/url"
+	"os"
+	"os/user"
+	"path/filepath"
+)
+
+// DataDir returns the data directory of the member called name in the cluster with this label. It
+// does not create the directory.
+func DataDir(name, label string) (string, error) {
+	home, err := stateHome()
+	if err != nil {
+		return "", err
+	}
+	return filepath.Join(home, "peer", url.QueryEscape(name)+"@"+url.QueryEscape(label)), nil
+}
+
+// stateHome returns XDG_STATE_HOME or its default.
+func stateHome() (string, error) {
+	usable := func(dir string) bool { return filepath.IsAbs(dir) && !belongsToAnotherUser(dir) }
+	if dir := os.Getenv("XDG_STATE_HOME"); usable(dir) {
+		return dir, nil
+	}
+	home, _ := os.UserHomeDir()
+	if !usable(home) { // systemd sets no HOME for root's services
+		if u, err := user.Current(); err == nil {
+			home = u.HomeDir
+		}
+	}
+	if !usable(home) {
+		return "", errors.New("this user has no home directory")
+	}
+	return filepath.Join(home, ".local", "state"), nil
+}
+
+// CheckWritable creates dir if it is missing, and returns an error if no file can be created in it.
+func CheckWritable(dir string) error {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	probe, err := writeTemp(dir, "test")
+	if err != nil {
+		return err
+	}
+	return os.Remove(probe)
+}
+
+// writeTemp creates a private file with a random name in dir, and returns its path.
+func writeTemp(dir, content string) (string, error) {
+	f, err := os.CreateTemp(dir, ".peer-")
+	if err != nil {
+		return "", err
+	}
+	_, err = f.WriteString(content)
+	err = errors.Join(err, f.Sync(), f.Close())
+	if err != nil {
+		_ = os.Remove(f.Name())
+	}
+	return f.Name(), err
+}

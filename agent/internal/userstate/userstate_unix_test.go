@@ -1,0 +1,77 @@
+//go:build unix
+
+package userstate
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+)
+
+func TestDataDirIsBelowTheStateHome(t *testing.T) {
+	home := t.TempDir()
+	t.Setenv("HOME", home)
+	for _, tt := range []struct{ stateHome, name, want string }{
+		{home + "/state", "a", "/state/peer/a@east"},
+		{"", "a", "/.local/state/peer/a@east"},
+		{"relative", "a", "/.local/state/peer/a@east"},
+		{home, "../a@b", "/peer/..%2Fa%40b@east"},
+	} {
+		t.Setenv("XDG_STATE_HOME", tt.stateHome)
+		if got, err := DataDir(tt.name, "east"); got != home+tt.want || err != nil {
+			t.Errorf("DataDir(%q) with XDG_STATE_HOME=%s = %q, %v; want %q", tt.name, tt.stateHome, got, err, home+tt.want)
+		}
+	}
+}
+
+// sudo has kept its caller's environment. That user must not choose what root's agent loads.
+func TestAnotherUsersDirectoriesAreNotUsed(t *testing.T) {
+	foreign := t.TempDir()
+	if err := os.Chown(foreign, 65533, 65533); err != nil {
+		t.Skipf("needs root: %v", err)
+	}
+	t.Setenv("HOME", foreign)
+	t.Setenv("XDG_STATE_HOME", filepath.Join(foreign, "state"))
+	if got, _ := DataDir("a", "east"); strings.HasPrefix(got, foreign) {
+		t.Errorf("DataDir = %q, want a directory of this user", got)
+	}
+	if _, err := keyIn([]string{foreign}); err == nil {
+		t.Error("keyIn(another user's directory) succeeded, want an error")
+	}
+}
+
+func TestAgentsThatStartTogetherShareOnePrivateKey(t *testing.T) {
+	open := t.TempDir()
+	if err := os.Chmod(open, 0o777); err != nil {
+		t.Fatal(err)
+	}
+	private := filepath.Join(t.TempDir(), "new")
+	keys := make([][]byte, 8)
+	var wg sync.WaitGroup
+	for i := range keys {
+		wg.Go(func() { keys[i], _ = keyIn([]string{open, private}) })
+	}
+	wg.Wait()
+	for _, key := range keys {
+		if len(key) != 32 || !bytes.Equal(key, keys[0]) {
+			t.Fatal("the agents have different keys, want one of 32 bytes")
+		}
+	}
+	if info, err := os.Stat(filepath.Join(private, "loopback.key")); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("Stat(key file) = %v, %v; want mode 0600", info, err)
+	}
+	if files, _ := os.ReadDir(open); len(files) > 0 {
+		t.Errorf("the directory that everybody can write to has %v, want nothing", files)
+	}
+}
+
+func TestKeyThatCannotBeStoredIsStillSecret(t *testing.T) {
+	first, err := keyIn([]string{filepath.Join(os.DevNull, "dir")})
+	second, _ := keyIn(nil)
+	if err == nil || len(first) != 32 || bytes.Equal(first, second) {
+		t.Errorf("keyIn(unusable directory) returned %d bytes and the error %v, want a random key and an error", len(first), err)
+	}
+}
