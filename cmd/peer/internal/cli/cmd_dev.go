@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -46,9 +45,9 @@ other commands find it; ` + "`peer lock`" + ` uses its Redis. If an agent is alr
 host, or Redis is configured, the commands use those instead. To reach the test cluster in
 that case, add the --addr flag that peer dev prints. Ctrl-C stops everything.
 
-The first agent also has a unix socket. On Linux, a program that uses it loses its locks as
-soon as it is killed. Your programs find the socket by themselves. If you choose another
-port, set PEER_HTTP_ADDR to the printed socket.
+The first agent also has a unix socket in a temporary directory. On Linux, a program that
+uses it loses its locks as soon as it is killed. Python and Node find the socket through the
+default port. For Go, or with another port, set PEER_HTTP_ADDR to the printed socket.
 
 A demo workload runs alongside the agents: 12 shards (the service dev-shards), a leader (the
 service dev-leader), and the job dev-job, which runs every 10 s and fails one time in five.
@@ -145,8 +144,8 @@ func runDev(inv *invocation) error {
 	}
 }
 
-// devSocket returns the first agent's socket. Only a cluster at the default address gets a default
-// socket, so that clients never stumble upon the cluster of a test.
+// devSocket returns the first agent's socket. It is a default socket only if clients would otherwise
+// miss the cluster, so that they never stumble upon the cluster of a test.
 func devSocket(addr string) (path string, cleanUp func()) {
 	if addr == api.DefaultAddr {
 		if path := devcluster.DefaultSocket(); path != "" {
@@ -236,10 +235,7 @@ func printDevSocket(w io.Writer, socket string) {
 		fmt.Fprintf(w, "\nOn this system, a killed program keeps its locks until they expire.\n\n")
 		return
 	}
-	if !slices.Contains(api.SocketDirs(), filepath.Dir(socket)) {
-		fmt.Fprintf(w, "\nSet PEER_HTTP_ADDR to the socket, so that a program's locks are freed if it is killed.\n")
-	}
-	fmt.Fprintln(w)
+	fmt.Fprintf(w, "\nFor a Go program, set PEER_HTTP_ADDR to the socket, so that its locks are freed if it is killed.\n\n")
 }
 
 // isDefaultAgent reports whether commands without --addr reach the agent at addr. Another agent on

@@ -17,13 +17,16 @@ import (
 
 const socketName = "peer.sock"
 
-// DefaultSocket returns a path at which this user's clients look for their agent, or "" if an agent
-// already listens at one of those. Clients need it on a host where the system's agent has run, because
-// they no longer trust the default port there. It is never the system's socket, which all users trust.
+// DefaultSocket returns a path at which this user's clients look for their agent, if the system's agent
+// has stopped and they therefore distrust the default port. Otherwise, or if another agent has such a
+// socket, it returns "". The path is never that of the system's socket, which all users trust.
 func DefaultSocket() string { return defaultSocket(api.SocketDirs) }
 
 func defaultSocket(socketDirs func() []string) string {
 	dirs := socketDirs()
+	if _, err := os.Stat(filepath.Join(dirs[0], socketName+".alive")); err != nil {
+		return ""
+	}
 	if slices.ContainsFunc(dirs, func(dir string) bool { return hasListener(filepath.Join(dir, socketName)) }) {
 		return ""
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/peerhq/peer/internal/restart"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
@@ -34,10 +35,14 @@ func TestSocketSkipsUnusableDirectories(t *testing.T) {
 	}
 }
 
-func TestDefaultSocketIsTheUsersAndYieldsToARunningAgent(t *testing.T) {
+func TestDefaultSocketIsUsedOnlyWhileTheSystemsAgentIsStopped(t *testing.T) {
 	system := testenv.ShortDir(t)
 	user := filepath.Join(testenv.ShortDir(t), "peer")
 	dirs := func() []string { return []string{system, filepath.Join(os.DevNull, "unusable"), user} }
+	if got := defaultSocket(dirs); got != "" {
+		t.Errorf("defaultSocket on a host without an agent = %q, want none", got)
+	}
+	check(t, restart.MarkAlive(filepath.Join(system, socketName)))
 	if got, want := defaultSocket(dirs), filepath.Join(user, socketName); got != want {
 		t.Errorf("defaultSocket = %q, want %q", got, want)
 	}
