@@ -29,15 +29,11 @@ type Kernel struct{ sockdiag.Conn }
 
 // Listens implements Host.
 func (k *Kernel) Listens(addr netip.AddrPort) (bool, error) {
-	// A lookup selects one socket of an SO_REUSEPORT group, and can miss if that socket is just
-	// closing. A second lookup confirms the result.
-	for range 2 {
-		_, err := k.Find(addr, netip.AddrPort{})
-		if !errors.Is(err, sockdiag.ErrNotFound) {
-			return err == nil, err
-		}
+	_, err := k.Find(addr, netip.AddrPort{})
+	if errors.Is(err, sockdiag.ErrNotFound) {
+		return false, nil
 	}
-	return false, nil
+	return err == nil, err
 }
 
 // Accepts implements Host.

@@ -66,7 +66,11 @@ type port struct {
 
 // look updates the state of the port, whose callers connect to addr.
 func (p *port) look(host Host, addr netip.AddrPort, now time.Time) {
-	found, err := p.lookUp(host, addr)
+	found, err := lookUp(host, addr)
+	if err == nil && found != p.listener {
+		// A lookup selects one socket of an SO_REUSEPORT group, and can miss if that socket is just closing.
+		found, err = lookUp(host, addr)
+	}
 	changed := found != p.listener || addr != p.addr
 	mayBeOutdated := p.state != open && p.state != unjudged && now.Sub(p.examinedAt) >= reexamineInterval
 	if err == nil && (changed || mayBeOutdated) {
@@ -87,7 +91,7 @@ func (p *port) look(host Host, addr netip.AddrPort, now time.Time) {
 }
 
 // lookUp asks the kernel where the port is open.
-func (p *port) lookUp(host Host, addr netip.AddrPort) (listener, error) {
+func lookUp(host Host, addr netip.AddrPort) (listener, error) {
 	if listens, err := host.Listens(addr); listens || err != nil {
 		return atAddress, err
 	}

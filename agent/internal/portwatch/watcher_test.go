@@ -30,6 +30,7 @@ type world struct {
 	loopback bool // the server listens only there
 	dnat     bool // a rule forwards connections elsewhere
 	foreign  bool
+	misses   int // how many more lookups overlook the listener
 	dials    int
 	err      error
 	lookups  int
@@ -41,6 +42,10 @@ func (w *world) Listens(addr netip.AddrPort) (bool, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.lookups++
+	if w.misses > 0 && !addr.Addr().IsLoopback() {
+		w.misses--
+		return false, nil
+	}
 	bound := !w.loopback || addr.Addr().IsLoopback()
 	return !w.closed && bound && w.err == nil, w.err
 }
@@ -93,6 +98,7 @@ func (w *world) play(t *testing.T, script string) {
 		"sibling":      watch(Instance{Key: "sibling", Port: 81, WhenClosed: Avoid}, false),
 		"loopback":     func() { w.loopback = true },
 		"wildcard":     func() { w.loopback = false },
+		"miss":         func() { w.misses = 1 },
 		"dnat":         func() { w.dnat = true },
 		"move-host":    func() { w.hostIP = netip.MustParseAddr("192.0.2.9") },
 		"own":          func() { w.foreign = false },
@@ -159,6 +165,7 @@ func TestInstanceWithoutACheckFollowsItsPort(t *testing.T) {
 	for name, script := range map[string]string{
 		"killed":                   "unchecked ok close warned warned critical 5s 5s 5s critical open ok",
 		"only instance":            "alone unchecked close ok ok critical open ok",
+		"one lookup misses":        "unchecked ok miss ok ok",
 		"quick restart":            "alone unchecked close ok ok open ok",
 		"starts after registering": "close unchecked 5s ok open ok close warned warned critical",
 		"UDP":                      "close unchecked ok 5s 5s 5s ok",
@@ -211,7 +218,7 @@ func TestLookupsStopAfterDeregistration(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		w.play(t, "5s checked 5s deregister 5s 5s")
-		if want := 2 + 5*4; w.lookups != want || w.dials != 0 {
+		if want := 3 + 5*4; w.lookups != want || w.dials != 0 {
 			t.Errorf("got %d port lookups and %d connections, want %d lookups and no connection", w.lookups, w.dials, want)
 		}
 	})
