@@ -1,8 +1,10 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -73,6 +75,10 @@ func TestServiceThatWentWithAStoppedAgentIsDown(t *testing.T) {
 			s.c.Stop()
 			s.after(4*time.Second, healthy)
 			s.after(2*time.Second, down)
+			_, err := s.a.Client().Next(s.Context(), api.NextQuery{Service: "billing"})
+			if p, ok := errors.AsType[*api.Problem](err); !ok || !strings.Contains(p.Fix, "start the agent on c") {
+				s.Errorf("Next(billing) = %v, want advice to start the agent on c", err)
+			}
 			s.after(593*time.Second, down)
 			s.after(2*time.Second, overdue)
 			s.c.Restart(nil)

@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/hint"
 )
 
@@ -27,14 +28,24 @@ func (c *Catalog) noPeersError(q api.NextQuery) error {
 	subject := "members"
 	fix := "see `peer members --wide` for tags and services"
 	if service == nil {
-		return api.KindNoMatch.Problem(fmt.Sprintf("no member has service %.80s (live members: %d)", q.Service, live),
-			"see `peer services` for the known services")
+		return api.KindNoMatch.Problem(fmt.Sprintf("no member has service %.80s (live members: %d)", q.Service, live), missingServiceFix(s.view, q.Service))
 	}
 	if q.Service != "" {
 		subject = "instances of " + q.Service
 		fix = "see " + hint.Command("peer next --explain %s", q.Service) + recoveryHints(service)
 	}
 	return api.KindNoMatch.Problem(subject+": "+summarizeReasons(service, q), fix)
+}
+
+// missingServiceFix returns the advice for a service that no running member has.
+func missingServiceFix(v *cluster.View, name string) string {
+	for i := range v.Members {
+		m := &v.Members[i]
+		if m.State == cluster.Left && !m.Ephemeral && slices.ContainsFunc(m.Services, func(s cluster.Service) bool { return s.Name == name }) {
+			return "start the agent on " + m.Name + ", which had the service when it stopped"
+		}
+	}
+	return "see `peer services` for the known services"
 }
 
 // recoveryHints returns up to three different hints on how the instances of s on live members
