@@ -82,7 +82,7 @@ const (
 
 // NewClient returns a client for the agent at addr: "127.0.0.1:7980", "http://HOST:PORT",
 // "https://HOST:PORT", "unix:///PATH" or "/PATH". An empty addr means the agent of this
-// host, at its unix socket or else at DefaultAddr.
+// host, at its unix socket or else, unless the system's agent is stopped, at DefaultAddr.
 //
 // If an agent on loopback refuses a request over TCP, the client repeats it at the agent's
 // unix socket, where the agent knows the user. NewClient does not connect; if there is no

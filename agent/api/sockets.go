@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/restart"
 )
 
 // SocketHeader is the header of every answer over TCP with the path of the agent's unix
@@ -125,19 +126,27 @@ func dialSocket(ctx context.Context, dial dialFunc, path string) (net.Conn, erro
 }
 
 // dialLocal connects to the agent of this host: at the first default unix socket that
-// accepts, or else at DefaultAddr.
+// accepts, or else at DefaultAddr. It leaves that port alone while the system's agent is stopped.
 func dialLocal(dial dialFunc) dialFunc {
 	return func(ctx context.Context, _, _ string) (net.Conn, error) {
 		denied := ""
-		for _, path := range defaultSockets() {
+		var stopped error
+		for i, path := range defaultSockets() {
 			c, err := dialSocket(ctx, dial, path)
 			if err == nil {
 				return c, nil
+			}
+			isSystemSocket := i == 0
+			if isSystemSocket && restart.IsStopped(path, err) {
+				stopped = &stoppedError{socket: path, err: err}
 			}
 			// A directory that cannot be inspected, as in another user's HOME, is no sign of an agent.
 			if neterr.DeniedSocket(err) && checkSocketDir(filepath.Dir(path)) == nil {
 				denied = cmp.Or(denied, path)
 			}
+		}
+		if stopped != nil {
+			return nil, stopped
 		}
 		c, err := dial(ctx, "tcp", DefaultAddr)
 		if err != nil && denied != "" {

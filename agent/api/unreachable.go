@@ -37,6 +37,7 @@ func (e *UnreachableError) Explain() (cause, fix string) {
 	var untrusted *untrustedError
 	var foreign *foreignError
 	var denied *neterr.DeniedSocketError
+	var stopped *stoppedError
 	var ca x509.UnknownAuthorityError
 	var alert *net.OpError // crypto/tls has no exported type for an alert over TCP
 	switch {
@@ -49,6 +50,8 @@ func (e *UnreachableError) Explain() (cause, fix string) {
 			naming.Choose("Credentials.CertFile and KeyFile", "--cert-file and --key-file"), EnvCertFile, EnvKeyFile)
 	case errors.As(e.Err, &foreign):
 		return fmt.Sprintf("the server at %s is not a peer agent (%v)", e.Addr, foreign), elsewhere
+	case errors.As(e.Err, &stopped):
+		return fmt.Sprintf("no agent answers at %s (this host's agent is stopped)", stopped.socket), "start it, or " + elsewhere
 	case errors.As(e.Err, &denied):
 		return fmt.Sprintf("not allowed to open %s (permission denied), and no agent answers at %s", denied.Path, e.Addr), neterr.DeniedSocketFix
 	case errors.Is(e.Err, fs.ErrPermission):
@@ -90,6 +93,15 @@ func (e *UnreachableError) Unwrap() error { return e.Err }
 type foreignError struct{ what string }
 
 func (e *foreignError) Error() string { return e.what }
+
+// stoppedError means that the system's agent has served at socket before, and is not running now.
+type stoppedError struct {
+	socket string
+	err    error
+}
+
+func (e *stoppedError) Error() string { return e.err.Error() }
+func (e *stoppedError) Unwrap() error { return e.err }
 
 // errTimeout is the cause when a request exceeds the client's time-out, not the caller's.
 var errTimeout = fmt.Errorf("request: %w", os.ErrDeadlineExceeded)

@@ -52,11 +52,50 @@ func TestClientsNameADeniedSocket(t *testing.T) {
 		}
 
 		// If the port answers, the request reaches the agent, which has no Redis.
-		h.confine(denySocket + `; "$0" agent --name a --socket none 2>/dev/null &
-			until "$0" health --ready >/dev/null 2>&1; do sleep 0.1; done`)
+		h.confine(agentAtThePort + denySocket)
 		p := h.drive("lock", "demo", forMinute, "0", exclusive)
 		p.expect(`error \w+ no-redis`)
 		p.wantDenial(false)
+	})
+}
+
+// An agent without Redis stands in for another user's, so the error no-redis shows that it was reached.
+const agentAtThePort = `"$0" agent --name a --socket none 2>/dev/null &
+	until "$0" health --ready --addr :7980 >/dev/null 2>&1; do sleep 0.1; done
+`
+
+// The system's agent leaves this file behind.
+const stoppedAgent = "mkdir -p /run/peer; touch -d 2001-01-01 /run/peer/peer.sock.alive"
+
+func TestClientsAvoidThePortOfAStoppedAgent(t *testing.T) {
+	inEach(t, []string{"python", "node", "go"}, func(h *host) {
+		for setUp, want := range map[string]string{
+			stoppedAgent: "error Unavailable unreachable",
+			stoppedAgent + "; export PEER_HTTP_ADDR=127.0.0.1:7980": `error \w+ no-redis`,
+			stoppedAgent + "; " + denySocket:                        `error \w+ no-redis`,
+		} {
+			h.confine(agentAtThePort + setUp)
+			h.drive("lock", "demo", forMinute, "0", exclusive).expect(want)
+		}
+	})
+}
+
+func TestCommandsAvoidThePortOfAStoppedAgent(t *testing.T) {
+	inEach(t, []string{"shell"}, func(h *host) {
+		h.confine("(unset PEER_CONFIG\n" + agentAtThePort + ")\n" + stoppedAgent)
+		for config, want := range map[string]int{
+			"":                                69,
+			"http: {addr: '0.0.0.0:7980'}":    69,
+			"http: {socket: /run/other.sock}": 69,
+			"http: {socket: none, addr: '0.0.0.0:7980'}": 0,
+		} {
+			env := []string{"PEER_CONFIG=" + h.write("peer.yaml", "name: a\n"+config)}
+			p := h.start(env, slices.Concat(h.wrapper, []string{testenv.Binary(h), "members"})...)
+			<-p.ended
+			if got := p.cmd.ProcessState.ExitCode(); got != want {
+				h.Errorf("with the configuration %q, peer members exited with status %d, want %d", config, got, want)
+			}
+		}
 	})
 }
 

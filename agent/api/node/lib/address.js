@@ -5,6 +5,8 @@ const { fs, os } = require("./builtins.js");
 
 /** @typedef {{ url: URL, socketPath?: string }} Endpoint */
 
+const SYSTEM_DIRS = ["/run/peer", "/var/run/peer"];
+
 /** @type {Endpoint} */
 const defaultPort = { url: new URL("http://127.0.0.1:7980") };
 
@@ -34,7 +36,7 @@ function defaultSockets() {
     `${HOME}/.peer-${os.hostname()}`,
     `/run/user/${uid}/peer`,
   ].filter((folder) => folder.startsWith("/") && isOwn(folder, uid));
-  return ["/run/peer", "/var/run/peer", ...own].map((folder) => parseAddress(`${folder}/peer.sock`));
+  return [...SYSTEM_DIRS, ...own].map((folder) => parseAddress(`${folder}/peer.sock`));
 }
 
 /**
@@ -50,9 +52,14 @@ function isOwn(folder, uid) {
   }
 }
 
+/** @param {Endpoint} endpoint @returns {boolean} whether the system's agent has ever served there */
+function hadSystemAgent({ socketPath }) {
+  return SYSTEM_DIRS.some((folder) => socketPath === `${folder}/peer.sock`) && fs.existsSync(`${socketPath}.alive`);
+}
+
 /** @param {Endpoint} endpoint @returns {string} */
 function nameOf({ url, socketPath }) {
   return socketPath ?? url.host;
 }
 
-module.exports = { defaultPort, defaultSockets, nameOf, parseAddress };
+module.exports = { defaultPort, defaultSockets, hadSystemAgent, nameOf, parseAddress };

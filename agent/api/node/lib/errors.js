@@ -79,10 +79,9 @@ function unavailable(endpoint, cause) {
   return new Unavailable(`the agent at ${nameOf(endpoint)}: ${message || code}`, type, fix, { cause });
 }
 
-/** @param {Unavailable} error @returns {boolean} whether nothing listens at the agent's address */
+/** @param {any} error @returns {boolean} whether nothing listens at the agent's address */
 function isNoListener({ cause, fix }) {
-  const { code = "" } = /** @type {NodeJS.ErrnoException} */ (cause ?? {});
-  return fix === START_FIX && [...NOT_CONNECTED, "ENOENT"].includes(code);
+  return fix === START_FIX && [...NOT_CONNECTED, "ENOENT"].includes(cause?.code);
 }
 
 /** @param {any} cause the error of a socket @returns {boolean} */

@@ -4,10 +4,10 @@
 /** @import { Endpoint } from "./address.js" */
 /** @import { ExchangeOptions } from "./exchange.js" */
 /** @import { Request, Response } from "./http.js" */
-const { defaultPort, defaultSockets, parseAddress } = require("./address.js");
+const { defaultPort, defaultSockets, hadSystemAgent, parseAddress } = require("./address.js");
 const { http, https } = require("./builtins.js");
 const { tlsFromEnvironment } = require("./credentials.js");
-const { deniedSocket, hasType, isDenial, socketError, unavailable } = require("./errors.js");
+const { deniedSocket, hasType, isDenial, isNoListener, socketError, unavailable } = require("./errors.js");
 const { exchange } = require("./exchange.js");
 const { now, sleep } = require("./waiting.js");
 
@@ -92,6 +92,8 @@ class Link {
     const options = { deadline: connectDeadline, connectDeadline, signal, background };
     /** @type {Endpoint | undefined} */
     let denied;
+    /** @type {unknown} */
+    let stopped;
     for (const endpoint of defaultSockets()) {
       try {
         await this.#sendTo(endpoint, PROBE, options);
@@ -99,8 +101,10 @@ class Link {
       } catch (error) {
         if (!hasType(error, "unreachable")) throw error;
         if (isDenial(/** @type {Error} */ (error).cause)) denied ??= endpoint;
+        if (isNoListener(error) && hadSystemAgent(endpoint)) stopped ??= error;
       }
     }
+    if (stopped) throw stopped; // any user may have taken its port
     const { headers } = await this.#sendTo(defaultPort, PROBE, options).catch((error) => {
       throw denied && hasType(error, "unreachable") ? deniedSocket(denied, error.cause) : error;
     });

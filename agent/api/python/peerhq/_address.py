@@ -7,6 +7,7 @@ from typing import NamedTuple
 from urllib.parse import urlsplit
 
 DEFAULT_PORT = 7980
+SYSTEM_DIRS = ("/run/peer", "/var/run/peer")
 
 
 def join_host_port(host: str, port: int) -> str:
@@ -51,7 +52,7 @@ def default_sockets() -> list[Endpoint]:
         os.path.expanduser(f"~/.peer-{socket.gethostname()}"),
         f"/run/user/{uid}/peer",
     ]
-    return [Endpoint(path=f"{folder}/peer.sock") for folder in ["/run/peer", "/var/run/peer", *filter(_is_own, own)]]
+    return [Endpoint(path=f"{folder}/peer.sock") for folder in [*SYSTEM_DIRS, *filter(_is_own, own)]]
 
 
 def _is_own(folder: str) -> bool:

@@ -6,7 +6,7 @@ import os
 import socket
 import ssl
 
-from ._address import Endpoint, default_sockets, parse_address
+from ._address import SYSTEM_DIRS, Endpoint, default_sockets, parse_address
 from ._clock import now
 from ._connection import Connection
 from ._errors import Unavailable
@@ -14,6 +14,7 @@ from ._http import Request
 from ._runtime import Runtime
 
 BACKLOG_PAUSE = 0.01  # seconds
+NO_LISTENER = (ConnectionRefusedError, FileNotFoundError)
 DENIED_FIX = "check the permissions of the socket and its directory, and any SELinux policy (see `peer help install`)"
 
 
@@ -45,7 +46,7 @@ class Dialer:
             where = endpoint or self._found or Endpoint()
             if where.path and isinstance(error, PermissionError):
                 raise _denied(where) from error
-            raise Unavailable(f"cannot connect to the agent at {where}: {error}", "unreachable", _fix(error)) from error
+            raise _unreachable(where, error) from error
 
     def socket_paths(self) -> list[str]:
         """Returns the unix sockets at which the agent may be listening."""
@@ -70,12 +71,17 @@ class Dialer:
     async def _search(self, deadline: float) -> Connection:
         """Tries the default sockets, then the socket that the default port names, and then that port."""
         denied: Endpoint | None = None
+        stopped: tuple[Endpoint, OSError] | None = None
         for endpoint in default_sockets():
             try:
                 return await self._dial(endpoint, deadline)
             except OSError as error:
                 if isinstance(error, PermissionError):
                     denied = denied or endpoint
+                if _is_stopped(endpoint, error):
+                    stopped = stopped or (endpoint, error)
+        if stopped:
+            raise _unreachable(*stopped) from stopped[1]
         try:
             probe = await self._dial(Endpoint(), deadline)
         except OSError as error:
@@ -133,7 +139,17 @@ class Dialer:
 
 def is_no_listener(error: Unavailable) -> bool:
     """Reports whether nothing listens at the agent's address."""
-    return error.fix != DENIED_FIX and isinstance(error.__cause__, ConnectionRefusedError | FileNotFoundError)
+    return error.fix != DENIED_FIX and isinstance(error.__cause__, NO_LISTENER)
+
+
+def _is_stopped(endpoint: Endpoint, error: OSError) -> bool:
+    """Reports whether the system's agent has served at endpoint before. Any user may now have its port."""
+    is_system_socket = os.path.dirname(endpoint.path) in SYSTEM_DIRS
+    return is_system_socket and isinstance(error, NO_LISTENER) and os.path.exists(f"{endpoint.path}.alive")
+
+
+def _unreachable(endpoint: Endpoint, error: Exception) -> Unavailable:
+    return Unavailable(f"cannot connect to the agent at {endpoint}: {error}", "unreachable", _fix(error))
 
 
 def _denied(endpoint: Endpoint) -> Unavailable:

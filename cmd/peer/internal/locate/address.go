@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/restart"
 )
 
 // envAddr returns the agent's address from the environment, or "". The same variables also
@@ -80,6 +81,13 @@ func (l *Locator) readAgentConfig() (agent.Config, error) {
 func AgentAddr(cfg agent.Config) string {
 	addr := tcpAddr(cfg)
 	sockets := defaultSockets(cfg.Name)
+	port := cmp.Or(addr, api.DefaultAddr)
+	// Any user may have taken the default port of a stopped agent.
+	configured := addr != "" || socketAddr(cfg.HTTP.Socket) != "" // otherwise api.Client checks this itself
+	if configured && port == api.DefaultAddr && cfg.HTTP.Socket != "none" && isStopped(cfg) {
+		addr = ""
+		port = ""
+	}
 	if cfg.HTTP.Addr == "none" && len(sockets) > 0 {
 		existing := slices.IndexFunc(sockets, func(s string) bool {
 			_, err := os.Stat(strings.TrimPrefix(s, "unix://"))
@@ -90,7 +98,10 @@ func AgentAddr(cfg agent.Config) string {
 	if socket := socketAddr(cfg.HTTP.Socket); socket != "" {
 		if _, err := os.Stat(cfg.HTTP.Socket); errors.Is(err, fs.ErrNotExist) {
 			// The agent that runs may have started before http.socket was changed.
-			return cmp.Or(findAgent(cfg, append(sockets, cmp.Or(addr, api.DefaultAddr))), socket)
+			if port != "" && cfg.HTTP.Addr != "none" {
+				sockets = append(sockets, port)
+			}
+			return cmp.Or(findAgent(cfg, sockets), socket)
 		}
 		return socket
 	}
@@ -99,6 +110,28 @@ func AgentAddr(cfg agent.Config) string {
 		return cmp.Or(findAgent(cfg, sockets), addr)
 	}
 	return addr
+}
+
+// isStopped reports whether an agent has served at the system's socket, or at the one that cfg names,
+// but no longer does.
+func isStopped(cfg agent.Config) bool {
+	var paths []string
+	if dirs := api.SocketDirs(); len(dirs) > 0 {
+		paths = append(paths, filepath.Join(dirs[0], "peer.sock"))
+	}
+	if socketAddr(cfg.HTTP.Socket) != "" {
+		paths = append(paths, cfg.HTTP.Socket)
+	}
+	return slices.ContainsFunc(paths, func(path string) bool { return restart.IsStopped(path, tryDial(path)) })
+}
+
+// tryDial returns the result of connecting to the unix socket at path.
+func tryDial(path string) error {
+	conn, err := net.Dial("unix", path)
+	if err == nil {
+		conn.Close()
+	}
+	return err
 }
 
 // tcpAddr returns the TCP address at which this host reaches the agent that cfg configures. It
@@ -160,11 +193,7 @@ func (l *Locator) DeniedSocketHint() string {
 		if _, err := os.Stat(filepath.Dir(path)); err != nil {
 			continue // for example in another user's HOME
 		}
-		conn, err := net.Dial("unix", path)
-		if err == nil {
-			conn.Close()
-		}
-		if neterr.DeniedSocket(err) {
+		if neterr.DeniedSocket(tryDial(path)) {
 			return "the agent may be running, but " + path + " cannot be opened (permission denied): " + neterr.DeniedSocketFix
 		}
 	}
