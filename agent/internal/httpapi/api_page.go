@@ -49,10 +49,10 @@ func newPageAPI(a Agent, pages *web.Pages, locks *locksAPI) pageAPI {
 }
 
 // pageParams are the query parameters of the HTML page and of /page.json.
-var pageParams = []string{"member", "service", "election", "lock", "filter", "sort", "span"}
+var pageParams = []string{"member", "service", "election", "lock", "filter", "sort", "span", "all"}
 
 func parsePageQuery(q *query) (web.Query, error) {
-	out := web.Query{Filter: q.single("filter"), Sort: q.single("sort")}
+	out := web.Query{Filter: q.single("filter"), Sort: q.single("sort"), All: q.boolean("all")}
 	if out.Sort != "" && web.MemberSortColumns[strings.TrimPrefix(out.Sort, "-")] == nil {
 		q.fail("use one of "+strings.Join(slices.Sorted(maps.Keys(web.MemberSortColumns)), ", "), "members have no column %.40q", out.Sort)
 	}
@@ -69,12 +69,23 @@ func parsePageQuery(q *query) (web.Query, error) {
 	}
 	if s := q.single("span"); s != "" {
 		var err error
-		out.Span, err = time.ParseDuration(s)
+		out.Span, err = parseSpan(s)
 		if err != nil || out.Span < time.Second {
-			q.fail("use a duration such as span=24h", "span %.40q is not a duration of a second or more", s)
+			q.fail("use a duration such as span=12h or span=7d", "span %.40q is not a duration of a second or more", s)
 		}
 	}
 	return out, q.err
+}
+
+// parseSpan is like time.ParseDuration, but also accepts days and spaces, as in the page's own "7 d".
+func parseSpan(s string) (time.Duration, error) {
+	s = strings.ReplaceAll(s, " ", "")
+	number, rest, hasDays := strings.Cut(s, "d")
+	if !hasDays {
+		return time.ParseDuration(s)
+	}
+	// A duration may repeat a unit, so ParseDuration does the sum and reports an overflow.
+	return time.ParseDuration(strings.Repeat(number+"h", 24) + rest)
 }
 
 func (a pageAPI) html(r *request) (any, error) {

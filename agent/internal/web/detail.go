@@ -136,6 +136,9 @@ func narrowToSubject(s Snapshot) Snapshot {
 		return set.Name == q.Name || ownsLock
 	})
 	elections := NewElectionIndex(s.Shards)
+	if q.Kind != KindService {
+		elections = allElections(s)
+	}
 	concerns := func(lock string) bool {
 		name, inElection := elections.ElectionOf(lock)
 		if q.Kind == KindService {
@@ -278,11 +281,12 @@ func (d *Detail) fillElection(s Snapshot) {
 		d.Summary = describe.Unknown(s.Shards.Unknown)
 	}
 	for _, set := range s.Shards.Elections {
-		d.State = "alive"
+		state, note := newHostStates(s.Members).troubleOfOwners(set)
+		d.State = cmp.Or(state, "alive")
 		if len(set.Unowned) > 0 || problemOf(s.Status.Expected, set.Name) != "" {
 			d.State = "failed"
 		}
-		d.Summary = electionNote(set)
+		d.Summary = electionNote(set) + note
 		d.addFact("announced as the service", set.Service)
 		d.addShards(s, set)
 	}
@@ -300,6 +304,7 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 			locks[0] = l
 		}
 	}
+	hosts := newHostStates(s.Members)
 	var rows []Row
 	for _, shard := range set.Shards {
 		l := locks[shard.Shard]
@@ -308,7 +313,7 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 		since := ""
 		fence := ""
 		if shard.Node != "" {
-			state = "alive"
+			state = cmp.Or(hosts.trouble(shard.Node), "alive")
 			owner = linkCell(KindMember, shard.Node)
 			fence = strconv.FormatUint(shard.Fence, 10)
 		}
@@ -377,6 +382,7 @@ func (d *Detail) fillLock(s Snapshot) {
 // would only repeat the page's name.
 func (d *Detail) addRuns(s Snapshot, runs []api.Run) {
 	now := s.Status.AsOf
+	hosts := newHostStates(s.Members)
 	var rows []Row
 	for _, r := range runs {
 		name := Cell{}
@@ -393,10 +399,11 @@ func (d *Detail) addRuns(s Snapshot, runs []api.Run) {
 		} else if r.Ended != nil {
 			took = formatDuration(r.Ended.Sub(r.Started))
 		}
+		state, note := hosts.troubleOfRun(r)
 		rows = append(rows, Row{
-			Key: r.Name + " " + r.Node + " " + r.Started.Format(time.RFC3339Nano), State: runState(r),
+			Key: r.Name + " " + r.Node + " " + r.Started.Format(time.RFC3339Nano), State: cmp.Or(state, runState(r)),
 			Cells: []Cell{
-				textCell(r.Started.UTC().Format("2 Jan 15:04:05")), name, host, textCell(took), textCell(describeOutcome(r)), textCell(endReason(r)),
+				textCell(r.Started.UTC().Format("2 Jan 15:04:05")), name, host, textCell(took), textCell(describeOutcome(r) + note), textCell(endReason(r)),
 				textCell(strconv.FormatUint(r.Fence, 10)),
 			},
 		})

@@ -20,6 +20,9 @@ import (
 type TimelineList struct {
 	Total string     `json:"total"`
 	Rows  []Timeline `json:"rows"` // rows with a problem first
+	// More is "and N more" if rows are omitted, and MoreLink leads to the page that has them all.
+	More     string `json:"more"`
+	MoreLink string `json:"more_link"`
 }
 
 // Timeline is one election or job: its current state and its timeline.
@@ -36,6 +39,9 @@ type Timeline struct {
 	More      string     `json:"more"` // "and N more" if lanes are omitted
 	Axis      []TextItem `json:"axis"`
 	Incidents []Event    `json:"ends"` // the latest failures, handovers and gaps, newest first
+
+	reported  bool      // the status reports a problem with it
+	troubleAt time.Time // when the last run of a job with a problem ended
 }
 
 // Lane is one horizontal track of a timeline. It shows the runs of one host, or the gaps without
@@ -49,7 +55,7 @@ type Lane struct {
 	Bars  []Bar  `json:"bars"`
 }
 
-// These constants limit the size of the page. The filter and the detail pages show the rest.
+// These constants limit the size of the page. Links and the filter lead to the rest.
 const (
 	maxTimelines   = 20
 	maxLanes       = 8
@@ -108,13 +114,15 @@ func allElections(s Snapshot) ElectionIndex {
 }
 
 // ElectionOf returns the election that a lock belongs to. If there is none, ok is false and name
-// is the lock's name without any shard suffix.
+// is the lock's own.
 func (o ElectionIndex) ElectionOf(lock string) (name string, ok bool) {
 	if o[lock] == 1 {
 		return lock, true
 	}
-	name, shard := splitShardLock(lock)
-	return name, shard >= 0 && shard < o[name]
+	if name, shard := splitShardLock(lock); shard >= 0 && shard < o[name] {
+		return name, true
+	}
+	return lock, false
 }
 
 // A timelineBuilder builds the timelines of the elections and jobs on one page.
@@ -123,13 +131,15 @@ type timelineBuilder struct {
 	now      time.Time
 	expected api.StatusExpected
 	index    ElectionIndex
+	hosts    hostStates
 	terms    map[string][]api.Run // leadership terms, by election name
-	runs     map[string][]api.Run // runs by job name; runs of a lock NAME/i are listed under NAME
+	runs     map[string][]api.Run // runs by job name
 }
 
 func newTimelineBuilder(s Snapshot) timelineBuilder {
 	b := timelineBuilder{query: s.Query, now: s.Status.AsOf, expected: s.Status.Expected, terms: map[string][]api.Run{}, runs: map[string][]api.Run{}}
 	b.index = allElections(s)
+	b.hosts = newHostStates(s.Members)
 	if redisDown(s.Status) {
 		return b // the history is an old copy
 	}
@@ -225,6 +235,7 @@ func (b timelineBuilder) list(rows []Timeline, noun string) TimelineList {
 	}
 	for _, t := range rows {
 		t.ID = rowID(Kind(noun), t.Key)
+		t.reported = problemOf(b.expected, t.Key) != ""
 		unmatchedWords := newFilter(b.query.Filter).wordsNotIn(t.Name, t.Note)
 		if t.State == "failed" { // the note may only give an exit status
 			unmatchedWords = unmatchedWords.wordsNotIn(t.State)
@@ -253,12 +264,27 @@ func (b timelineBuilder) list(rows []Timeline, noun string) TimelineList {
 		}
 		out.Rows = append(out.Rows, t)
 	}
-	slices.SortFunc(out.Rows, func(a, b Timeline) int {
-		return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), compareNatural(a.Name, b.Name))
-	})
-	out.Rows = out.Rows[:min(len(out.Rows), maxTimelines)]
+	slices.SortFunc(out.Rows, compareTimelines)
+	if more := len(out.Rows) - maxTimelines; more > 0 && !b.query.All {
+		all := b.query
+		all.All = true
+		out.Rows = out.Rows[:maxTimelines]
+		out.More = "and " + strconv.Itoa(more) + " more"
+		out.MoreLink = all.link() + "#" + noun + "s"
+	}
 	out.Total = countShown(len(out.Rows), len(rows), noun)
 	return out
+}
+
+// compareTimelines puts the problems that the status reports first, and then the others, newest first.
+func compareTimelines(a, b Timeline) int {
+	switch {
+	case a.reported && !b.reported:
+		return -1
+	case b.reported && !a.reported:
+		return 1
+	}
+	return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), b.troubleAt.Compare(a.troubleAt), compareNatural(a.Name, b.Name))
 }
 
 // election returns the timeline of one election: a lane for each host, and one for the times
@@ -281,7 +307,12 @@ func (b timelineBuilder) election(set api.ShardSet) Timeline {
 		lanes[c.Node] = hostLane(c.Node, "suspect", "disagrees: wants "+plural(max(c.Shards, 1), "shard"))
 	}
 	for _, h := range set.Hosts {
+		h.State = cmp.Or(api.State(b.hosts.trouble(h.Node)), h.State) // Redis knows no states
 		lanes[h.Node] = candidateLane(h, len(set.Shards))
+	}
+	if state, note := b.hosts.troubleOfOwners(set); state != "" {
+		out.State = state
+		out.Note += note
 	}
 	if len(set.Unowned) > 0 {
 		out.State = "failed"
@@ -432,10 +463,11 @@ func (b timelineBuilder) job(name string, all []api.Run) Timeline {
 		Note: b.jobNote(runs), Axis: win.axis(),
 	}
 	runs = win.visible(runs)
-	out.Incidents = win.incidents(runs, nil, true)
+	out.Incidents = win.incidents(runs, nil, false)
 	lanes := map[string]Lane{}
 	for _, p := range runs {
-		lanes[p.Node] = hostLane(p.Node, runState(p.Run), b.describeRun(p))
+		state, note := b.hosts.troubleOfRun(p.Run)
+		lanes[p.Node] = hostLane(p.Node, cmp.Or(state, runState(p.Run)), b.describeRun(p)+note)
 	}
 	out.Lanes = win.drawLanes(lanes, runs, false)
 	switch problem := problemOf(b.expected, name); {
@@ -455,7 +487,17 @@ func (b timelineBuilder) job(name string, all []api.Run) Timeline {
 	case problem != "", runFailed(last.Run):
 		out.State = "failed"
 	}
+	for _, p := range runs {
+		if state, note := b.hosts.troubleOfRun(p.Run); state != "" {
+			out.State = worseState(out.State, state)
+			out.Note += note
+			break
+		}
+	}
 	out.Open = isProblem(out.State) // a lane may show a failure from before the last success
+	if out.Open {
+		out.troubleAt = last.end
+	}
 	return out
 }
 

@@ -56,12 +56,7 @@ const maxWaiters = 5
 // section, so their locks appear only as a number in Total. A lock's own detail page lists it in
 // any case.
 func locksTable(s Snapshot, f filter) Locks {
-	states := map[string]api.State{}
-	for _, m := range s.Members.Members {
-		if states[m.Name] != api.StateAlive { // if two members have one name, prefer the live one
-			states[m.Name] = m.State
-		}
-	}
+	states := newHostStates(s.Members)
 	elections := NewElectionIndex(s.Shards)
 	out := Locks{Rows: []Lock{}}
 	var all, shown int
@@ -115,9 +110,8 @@ func locksTable(s Snapshot, f filter) Locks {
 	return out
 }
 
-// lockRows returns one row for each holder of l, or a single row if l has no holder. states has
-// the state of each member by name.
-func lockRows(l api.Lock, states map[string]api.State, now time.Time) []Lock {
+// lockRows returns one row for each holder of l, or a single row if l has no holder.
+func lockRows(l api.Lock, states hostStates, now time.Time) []Lock {
 	free := Lock{
 		Key:         l.Name,
 		Name:        sanitize(l.Name),

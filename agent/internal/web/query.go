@@ -36,6 +36,8 @@ type Query struct {
 	// Span is the time range of all timelines. If it is 0, each timeline gets a range that fits its
 	// data.
 	Span time.Duration
+	// All lists every election and job, however many there are.
+	All bool
 }
 
 // linkTo returns the URL of a detail page.
@@ -55,6 +57,9 @@ func (q Query) link() string {
 	}
 	if q.Span > 0 {
 		v.Set("span", strings.TrimSuffix(q.Span.String(), "0m0s"))
+	}
+	if q.All {
+		v.Set("all", "true")
 	}
 	if len(v) == 0 {
 		return "/"

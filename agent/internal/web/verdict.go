@@ -54,9 +54,12 @@ func newVerdict(st api.Status) Verdict {
 	case st.Cluster.Size == 1:
 		out.Text = "This agent runs alone"
 	}
-	if caveats := describe.Caveats(st); st.Verdict.OK && caveats != "" {
+	if caveats := describe.RankedCaveats(st); st.Verdict.OK && len(caveats) > 0 {
 		out.State = "warn"
-		out.Text = "The cluster is healthy, but " + caveats
+		out.Text = "The cluster is healthy, but " + caveats[0]
+		if others := len(caveats) - 1; others > 0 {
+			out.Text += " (and " + plural(others, "more problem") + ")"
+		}
 	}
 	out.Reasons = append(out.Reasons, truncateReasons(outages(st), maxReasons)...)
 	out.Reasons = append(out.Reasons, truncateReasons(degradedServices(st), maxDegraded)...)

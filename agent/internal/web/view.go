@@ -107,7 +107,11 @@ func NewView(s Snapshot) View {
 	s = narrowToSubject(s)
 	f := newFilter(s.Query.Filter)
 	timelines := newTimelineBuilder(s)
+	doubt := newRedisDoubt(s)
 	st := s.Status
+	if doubt.unreadable {
+		st = doubt.asOutage(st)
+	}
 	now := st.AsOf
 	v := View{
 		Title:       pageTitle(st),
@@ -133,6 +137,7 @@ func NewView(s Snapshot) View {
 		Seeds:       seedRows(st.Cluster.Seeds, now),
 		Agent:       agentFacts(st, now),
 	}
+	doubt.correct(&v)
 	for i, w := range st.Warnings {
 		if w.Code == warning.Dev && v.Dev {
 			continue // the page already shows a development badge

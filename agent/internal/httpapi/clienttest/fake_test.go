@@ -24,6 +24,8 @@ type fakeAgent struct {
 	services api.Services
 	shards   api.Shards
 	history  api.History
+
+	historyErr error
 }
 
 func newFakeAgent() *fakeAgent {
@@ -137,7 +139,7 @@ type fakeHistory struct {
 func (f fakeHistory) History(context.Context, api.HistoryQuery) (api.History, error) {
 	f.agent.mu.Lock()
 	defer f.agent.mu.Unlock()
-	return f.agent.history, nil
+	return f.agent.history, f.agent.historyErr
 }
 
 type fakeElections struct {

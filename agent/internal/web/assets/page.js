@@ -175,14 +175,16 @@ function showFreshness() {
   const live = stream?.readyState === EventSource.OPEN;
   // Browsers throttle timers in hidden tabs, so there only a failed refresh marks the page as
   // stale.
-  const isStale = document.hidden ? lastError !== "" : age > staleAfter;
+  const isStale = lastError !== "" || (!document.hidden && age > staleAfter);
   document.documentElement.toggleAttribute("data-stale", isStale);
   liveIndicator.hidden = false;
   liveIndicator.toggleAttribute("data-live", live && !isStale);
   setText(liveIndicator, isStale ? "not live" : live ? "live" : "every 2 s");
   staleBanner.hidden = !isStale;
-  byId("old").hidden = !isStale; // an ARIA live region: screen readers announce it once
   if (isStale) {
+    // The next draw restores the verdict.
+    setText(byId("headline"), "The cluster's state is unknown");
+    document.querySelector(".verdict").dataset.state = "unknown";
     document.title = `? no answer · ${document.querySelector('[data-text="node"]').textContent}`;
     const reason = lastError || "no update from the agent";
     setText(staleBanner, `This page is ${Math.round(age / 1000)} s old: ${reason}. Trying again.`);
@@ -197,6 +199,7 @@ function subscribe() {
   stream.onerror = () => {
     // Browsers do not reconnect after a response that is not an event stream.
     if (stream.readyState === EventSource.CLOSED) setTimeout(() => !document.hidden && subscribe(), 5000);
+    refreshSoon(); // finds out whether the agent has stopped
     showFreshness();
   };
   for (const type of [
