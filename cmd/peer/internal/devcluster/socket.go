@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/restart"
 )
 
 const socketName = "peer.sock"
@@ -24,10 +25,9 @@ func DefaultSocket() string { return defaultSocket(api.SocketDirs) }
 
 func defaultSocket(socketDirs func() []string) string {
 	dirs := socketDirs()
-	if _, err := os.Stat(filepath.Join(dirs[0], socketName+".alive")); err != nil {
-		return ""
-	}
-	if slices.ContainsFunc(dirs, func(dir string) bool { return hasListener(filepath.Join(dir, socketName)) }) {
+	system := filepath.Join(dirs[0], socketName)
+	hasAgent := func(dir string) bool { return hasListener(filepath.Join(dir, socketName)) }
+	if !restart.IsStopped(system, tryDial(system)) || slices.ContainsFunc(dirs[1:], hasAgent) {
 		return ""
 	}
 	for _, dir := range dirs[1:] {
@@ -94,13 +94,14 @@ func isPrivate(dir string) bool {
 	return int(info.Sys().(*syscall.Stat_t).Uid) == os.Geteuid()
 }
 
-func hasListener(path string) bool {
+func hasListener(path string) bool { return tryDial(path) == nil }
+
+func tryDial(path string) error {
 	conn, err := net.DialTimeout("unix", path, time.Second)
-	if err != nil {
-		return false
+	if err == nil {
+		conn.Close()
 	}
-	conn.Close()
-	return true
+	return err
 }
 
 // socketUnder creates a directory with a random name in the first of parents in which a socket works.
