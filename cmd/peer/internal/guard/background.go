@@ -22,6 +22,16 @@ func (s *supervisor) mayAwaitBackground(ws syscall.WaitStatus) bool {
 	return s.cmd.BackgroundWait > 0 && !wasEnded && !hasTimedOut && !s.askedToStop && !s.interrupted
 }
 
+// hasInterruptedWork reports whether a part of the job has outlived a signal that was meant to end it, as
+// under `timeout su -c`. Waiting for that part would defeat the timeout.
+func (s *supervisor) hasInterruptedWork() bool {
+	if len(s.sessions.states) == 0 {
+		return false
+	}
+	tree, _ := listedDescendants()
+	return slices.ContainsFunc(tree, func(p process) bool { return !p.dying && s.sessions.states[p.session] == interrupted })
+}
+
 func (s *supervisor) awaitsBackground() bool { return s.backgroundUntil != 0 }
 
 // endBackgroundWait ends the wait, if there is one, and tells the holder which processes have not finished.

@@ -95,6 +95,10 @@ func (s *supervisor) handleOrphan(c childStatus) {
 		return
 	}
 	added := s.sessions.orphanKilled(descendants(0), c.pid)
+	if len(added) > 0 && s.awaitsBackground() {
+		s.cleanUp()
+		return
+	}
 	_, termIsHeld := s.delayed[syscall.SIGTERM]
 	if len(added) > 0 && s.cleaningUp && !termIsHeld { // the other leftovers have had their TERM
 		late := slices.DeleteFunc(s.leftovers(), func(p process) bool { return !added[p.session] })

@@ -381,9 +381,10 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 	}
 	if s.mayAwaitBackground(ws) {
 		s.backgroundUntil = clock() + int64(s.cmd.BackgroundWait)
-		return
 	}
-	s.cleanUp()
+	if !s.awaitsBackground() || s.hasInterruptedWork() {
+		s.cleanUp()
+	}
 }
 
 // onlyDaemonsLeft reports whether nothing is left of the command but daemons.
