@@ -1,6 +1,6 @@
-// Package schedule reads the value of `peer lock --expect`, and works out when a job's next run is
-// due. The command stores the schedule in the history, so that readers can apply it to later runs
-// that state none. The package starts no jobs.
+// Package schedule reads the value of `peer lock --expect`, and works out for which time a job starts
+// and when its next run is due. The command stores the schedule in the history, so that readers can
+// apply it to later runs that state none. The package starts no jobs.
 package schedule
 
 import (
@@ -99,8 +99,7 @@ func (s Schedule) next(t time.Time) time.Time {
 
 // wallClock returns the time at which a clock in UTC shows what one in the zone of t shows at t.
 func wallClock(t time.Time) time.Time {
-	_, offset := t.Zone()
-	return t.UTC().Add(time.Duration(offset) * time.Second)
+	return t.UTC().Add(offsetAt(t))
 }
 
 // dueAfter returns the time of the cron expression that follows a run at start, or the zero time.

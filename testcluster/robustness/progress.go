@@ -181,10 +181,8 @@ func checkExits(h History) (found []Violation) {
 	for _, run := range h.Runs {
 		var allowed []int
 		switch run.Unit {
-		case Queued, Polled, Semaphore, Private:
+		case Queued, Polled, Semaphore, Private, Job:
 			allowed = []int{0, unavailable, held, lost}
-		case Job:
-			allowed = []int{0, unavailable, lost}
 		}
 		if !run.Signalled && !slices.Contains(allowed, run.Status) {
 			found = append(found, Violation{run.End, "exit", fmt.Sprintf("%s on %s exited with %d", run.Unit, run.Host, run.Status)})

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/lockinfo"
 )
 
 const (
@@ -142,7 +143,7 @@ func countByNode(locks []api.Lock) map[string]api.HostLocks {
 		counts[node] = api.HostLocks{Held: counts[node].Held + held, Waiting: counts[node].Waiting + waiting}
 	}
 	for _, l := range locks {
-		if api.IsElectionLock(l.Name) {
+		if lockinfo.IsAuxiliary(l.Name) {
 			continue
 		}
 		for _, h := range l.Holds() {

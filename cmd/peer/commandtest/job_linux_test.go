@@ -48,9 +48,9 @@ func TestJobReadsTheTerminalAndStopsAtCtrlC(t *testing.T) {
 	s.enter("echo code=$?\n")
 	s.expect("code=130")
 	s.enter(job)
-	s.expect("COMMAND did not run, because --at-least keeps nightly for an earlier run on here, which has finished")
+	s.expect("COMMAND did not run, because the run of nightly on here was cut off (COMMAND got SIGINT)")
 	s.enter("echo code=$?\n")
-	s.expect("code=0")
+	s.expect("code=75")
 }
 
 // countingWorker logs each TERM that it gets, and exits once the file exit exists.

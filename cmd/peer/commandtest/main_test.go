@@ -447,7 +447,7 @@ func TestEveryCommandHasCompleteHelp(t *testing.T) {
 			}
 			words := strings.Fields(line)
 			for i := range words {
-				if i > 0 && words[i] == words[i-1] && words[i] != "-" {
+				if i > 0 && words[i] == words[i-1] && words[i] != "-" && words[i] != "*" {
 					t.Errorf("%s: the help text repeats the word %q: %s", path, words[i], line)
 				}
 			}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
@@ -31,13 +32,17 @@ func TestCrontabRunsShellSyntaxOnOneHost(t *testing.T) {
 			t.Fatal(err)
 		}
 		env := append(peerLock(t, testredis.StartAny(t)).Env, strings.Replace(path, "/usr/local/bin", dir, 1))
-		for host, want := range []int{wantCode, 0, 0} {
+		skipCode := 0
+		if wantCode != 0 {
+			skipCode = exit.Timeout
+		}
+		for host, want := range []int{wantCode, skipCode, skipCode} {
 			cmd := exec.Command("sh", "-c", strings.Replace(line, "dump", command, 1))
 			cmd.Env = env
 			cmd.Dir = dir
 			out, _ := cmd.CombinedOutput()
-			if got := cmd.ProcessState.ExitCode(); got != want || len(out) > 0 {
-				t.Errorf("%s: host %d exited with %d and printed %q, want %d and no output", command, host, got, out, want)
+			if got := cmd.ProcessState.ExitCode(); got != want || (len(out) > 0) != (want == exit.Timeout) {
+				t.Errorf("%s: host %d exited with %d and printed %q, want %d, and output only with 75", command, host, got, out, want)
 			}
 		}
 		if got, _ := os.ReadFile(filepath.Join(dir, "file")); string(got) != "data\n" {
@@ -54,12 +59,12 @@ func TestSecondJobNeedsItsOwnName(t *testing.T) {
 	env := peerLock(t, testredis.StartAny(t)).Env
 	for _, job := range []struct{ name, command, want string }{
 		{"nightly", "echo backup", "backup\n"},
-		{"nightly", "echo invoices", ""},
+		{"nightly", "echo invoices", "peer: job: COMMAND did not run, because another command on this host has taken the name nightly"},
 		{"invoices", "echo invoices", "invoices\n"},
 	} {
 		cmd := exec.Command("sh", "-c", strings.NewReplacer("nightly", job.name, "dump", job.command).Replace(line))
 		cmd.Env = env
-		if out, err := cmd.CombinedOutput(); err != nil || string(out) != job.want {
+		if out, err := cmd.CombinedOutput(); (err != nil) != strings.HasPrefix(job.want, "peer:") || !strings.HasPrefix(string(out), job.want) {
 			t.Errorf("%s under the name %s printed %q, %v; want %q", job.command, job.name, out, err, job.want)
 		}
 	}

@@ -41,7 +41,7 @@ func findRecipe(t *testing.T, text, word string) recipe {
 	t.Helper()
 	for _, m := range regexp.MustCompile(`(?m)\bpeer ((?:lock|job|elect|watch) .*) -- `).FindAllStringSubmatch(text, -1) {
 		if strings.Contains(m[1], word) {
-			return recipe{args: strings.Fields(m[1])}
+			return recipe{args: shellWords(m[1])}
 		}
 	}
 	t.Fatalf("no command line has %q in:\n%s", word, text)

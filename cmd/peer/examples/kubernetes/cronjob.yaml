@@ -8,7 +8,7 @@ spec:
   schedule: "0 3 * * *"
   jobTemplate:
     spec:
-      # A second pod would find the lock held, and report a failed job as complete.
+      # peer does not repeat a failed run, so a second pod would only fail too.
       backoffLimit: 0
       template:
         metadata:
@@ -23,6 +23,7 @@ spec:
             - name: job
               image: app
               # Give each job its own name in place of nightly, or all but the first are skipped.
+              # With --at-least, `kubectl create job --from` can run the job again on the same day.
               command: [peer, job, --at-least=10m, --at-most=6h, --expect=26h, nightly, --]
               args: [echo, the job has run]
               securityContext:

@@ -187,7 +187,7 @@ func locksFromRedis(inv *invocation, client *lockclient.Client) ([]byte, error) 
 	}
 	all := api.Locks{Schema: api.SchemaLocks, Locks: []api.Lock{}}
 	for _, info := range infos {
-		if !api.IsElectionLock(info.Name) {
+		if !lockinfo.IsAuxiliary(info.Name) {
 			all.Locks = append(all.Locks, lockinfo.APILock(info))
 		}
 	}

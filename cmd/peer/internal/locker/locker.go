@@ -49,6 +49,8 @@ type Locker interface {
 	Acquire(ctx context.Context, r Request, o Observer) (Hold, error)
 	// Inspect returns the holders and waiters of the lock name.
 	Inspect(ctx context.Context, name string) (api.Lock, error)
+	// Node returns the name under which this host holds locks.
+	Node(ctx context.Context) (string, error)
 	elector.Publisher
 	// RecordRun records in the history that a run begins under held, and when the next is overdue.
 	RecordRun(held Hold, kind lockclient.RunKind, expect schedule.Expectation) *recorder.Run

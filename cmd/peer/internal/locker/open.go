@@ -15,12 +15,14 @@ import (
 // with errWithoutRedis if that is not nil.
 func Open(ctx context.Context, connector Connector, r Request, errWithoutRedis error) (Locker, error) {
 	noHistory := false
+	node := ""
 	inheritsMajority := false
 	releaseTimeout := ReleaseTimeout
 	client, err := connector.Redis(ctx, func(c *lockclient.Config) {
 		c.TTL = r.TTL
 		c.Command = r.Command
 		noHistory = c.NoHistory
+		node = c.Node
 		inheritsMajority = c.MajorityOf > 0 && connector.InheritsMajority()
 		releaseTimeout = directReleaseTimeout(*c)
 	})
@@ -34,7 +36,7 @@ func Open(ctx context.Context, connector Connector, r Request, errWithoutRedis e
 	}
 	publisher := elector.NewRedis(client)
 	publisher.SetLockTTL(r.TTL)
-	return redisLocker{client, publisher, recorder.New(), noHistory, inheritsMajority, releaseTimeout}, nil
+	return redisLocker{client, publisher, recorder.New(), node, noHistory, inheritsMajority, releaseTimeout}, nil
 }
 
 // TieOf returns the Tie of held.

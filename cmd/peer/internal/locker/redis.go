@@ -5,6 +5,7 @@ package locker
 import (
 	"context"
 	"errors"
+	"os"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -25,6 +26,7 @@ type redisLocker struct {
 	client    *lockclient.Client
 	publisher *elector.Redis
 	history   *recorder.Recorder
+	node      string // empty for the hostname
 	noHistory bool
 	// inheritsMajority is set if redis.majority_of may be meant for another Redis.
 	inheritsMajority bool
@@ -57,6 +59,9 @@ func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 	if r.Node != "" {
 		opts = append(opts, lockclient.WithNode(r.Node))
 	}
+	if r.Command != "" {
+		opts = append(opts, lockclient.WithCommand(r.Command))
+	}
 	// With this mark, a wait that ends during an outage reports the outage, as it does in the agent. Its time
 	// of 0 allows no retries.
 	marked := rideout.AllowFor(ctx, 0)
@@ -76,6 +81,13 @@ func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 
 func (l redisLocker) Inspect(ctx context.Context, name string) (api.Lock, error) {
 	return l.publisher.Inspect(ctx, name)
+}
+
+func (l redisLocker) Node(context.Context) (string, error) {
+	if l.node != "" {
+		return l.node, nil
+	}
+	return os.Hostname()
 }
 
 func (l redisLocker) Publish(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {

@@ -31,7 +31,7 @@ func (a *Attempt) Acquire(ctx context.Context, sigs <-chan os.Signal) (locker.Ho
 	}
 	done := make(chan outcome, 1)
 	go func() {
-		lock, err := a.acquireWhenReachable(ctx)
+		lock, err := a.acquireOrSkip(ctx)
 		done <- outcome{lock, err}
 	}()
 	var interrupted error
@@ -63,8 +63,11 @@ func (a *Attempt) Acquire(ctx context.Context, sigs <-chan os.Signal) (locker.Ho
 	return nil, interrupted
 }
 
-// acquireOnce makes one request for the lock, and stores its minimum hold time.
+// acquireOnce makes one request for the lock, and stores its minimum hold time and a job's record.
 func (a *Attempt) acquireOnce(ctx context.Context, o locker.Observer) (locker.Hold, error) {
+	if due, ok := a.spec.dueTime(); ok {
+		return a.acquireFor(ctx, due, o)
+	}
 	held, err := a.waitInQueue(ctx, o)
 	if err != nil || a.spec.MinHold == 0 {
 		return held, err
@@ -73,7 +76,14 @@ func (a *Attempt) acquireOnce(ctx context.Context, o locker.Observer) (locker.Ho
 		a.releaseUnused(held)
 		return nil, err
 	}
-	return a.storeMinHold(ctx, held)
+	if err := keepAtLeast(ctx, held, a.spec.MinHold); err != nil {
+		a.releaseUnused(held)
+		return nil, a.spec.notStoredError(err)
+	}
+	if a.spec.IsJob {
+		a.recordStart(ctx, held)
+	}
+	return held, nil
 }
 
 // waitInQueue waits for the lock. If this process was stopped when --wait ended, its timers all fire at once
@@ -110,35 +120,45 @@ func watchForStopAt(t time.Time) (wasStopped func() bool) {
 	}
 }
 
-// storeMinHold stores the minimum hold time (--at-least) of held in Redis. If that fails, or ctx
-// ends first, it releases held.
-func (a *Attempt) storeMinHold(ctx context.Context, held locker.Hold) (locker.Hold, error) {
+// keepAtLeast stores the minimum hold time d of held in Redis, unless ctx ends first.
+func keepAtLeast(ctx context.Context, held locker.Hold, d time.Duration) error {
 	stored := make(chan error, 1)
-	go func() { stored <- held.AtLeast(a.spec.MinHold) }() // returns at the latest when the lock ends
-	var err error
+	go func() { stored <- held.AtLeast(d) }() // returns at the latest when the lock ends
 	select {
-	case err = <-stored:
+	case err := <-stored:
+		return err
 	case <-ctx.Done():
-		err = context.Cause(ctx)
+		return context.Cause(ctx)
 	}
-	if err == nil {
-		return held, nil
-	}
-	a.releaseUnused(held)
+}
+
+// notStoredError returns the error for a failure of keepAtLeast.
+func (s *Spec) notStoredError(err error) error {
 	code := exit.Unavailable
 	if u, ok := lockinfo.UnavailableOf(err); ok {
 		code = exit.CodeOfRedis(u)
 	}
-	return nil, exit.WithCode(code, fmt.Errorf("%s: %w: %w", a.spec.Out.Name, errMinHoldNotStored, err))
+	return exit.WithCode(code, fmt.Errorf("%s: %w: %w", s.Out.Name, errMinHoldNotStored, err))
 }
 
-var errMinHoldNotStored = errors.New("COMMAND was not started, because --at-least could not be stored")
+var errMinHoldNotStored = errors.New("COMMAND was not started, because the time for which it must not run again could not be stored")
 
 // releaseUnused frees a lock under which COMMAND has not run, so that another host can run it.
 func (a *Attempt) releaseUnused(held locker.Hold) {
-	if a.spec.MinHold > 0 {
-		retry.WaitAtMost(locker.ReleaseTimeout, func() { _ = held.AtLeast(0) })
+	if a.record != nil {
+		a.withdraw(a.record.hold)
+		a.record = nil
 	}
+	if a.spec.MinHold > 0 {
+		a.withdraw(held)
+	} else {
+		_ = a.locks.Release(held)
+	}
+}
+
+// withdraw releases held in spite of its minimum hold time.
+func (a *Attempt) withdraw(held locker.Hold) {
+	retry.WaitAtMost(locker.ReleaseTimeout, func() { _ = held.AtLeast(0) })
 	_ = a.locks.Release(held)
 }
 

@@ -50,6 +50,8 @@ func (a *Attempt) refuseRepeat(ctx context.Context, held locker.Hold) error {
 		return exit.WithCode(exit.Unavailable, fmt.Errorf("%w, and another host may have run it (%w): choose a --connect-wait below --at-least", reason, err))
 	case missed == nil:
 		return nil
+	case s.IsJob && hasFailed(*missed):
+		return a.failedRunError(missed.Node, missed)
 	case s.TimeoutExitCode == exit.OK && !output.IsTerminal(s.Out.Stderr):
 		return errors.Join(exit.WithCode(exit.OK, nil), errLate) // a message would make cron send a mail
 	}

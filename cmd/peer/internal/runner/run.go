@@ -106,6 +106,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 	}
 	report.ForcedStop = forcedStop(res, seen.forwarded)
 	run.End(report)
+	a.recordEnd(ctx, report)
 	a.progress().showCleanup(res)
 	a.progress().showKill(res, seen)
 
