@@ -36,6 +36,8 @@ type Attempt struct {
 	systemd *sdnotify.Unit // nil unless `peer elect` runs under systemd
 	streams streams
 
+	connectWaitUsed time.Duration // the part of --connect-wait that has passed before the first request
+
 	record *jobRecord // of the run under the current hold; nil unless this is `peer job`
 
 	// keepsLockAfter reports whether Run leaves the lock held after it has ended with err. It may be nil.

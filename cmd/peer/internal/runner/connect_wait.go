@@ -52,7 +52,7 @@ func (a *Attempt) acquireWhenReachable(ctx context.Context) (locker.Hold, error)
 	for failures := 0; ; failures++ {
 		held, err := a.acquireOnce(ctx, quiet)
 		if failures == 0 {
-			giveUpAt = time.Now().Add(a.spec.ConnectWait)
+			giveUpAt = time.Now().Add(a.spec.ConnectWait - a.connectWaitUsed)
 			lastFailure = time.Now()
 		}
 		if lockinfo.IsPause(err) {

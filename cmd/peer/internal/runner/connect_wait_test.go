@@ -215,3 +215,15 @@ func TestJobDoesNotTakeItsOwnAbandonedGrantForARun(t *testing.T) {
 		})
 	}
 }
+
+func TestWaitForTheAgentCountsTowardsConnectWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		down := &lockclient.UnavailableError{Cause: lockclient.CauseRefused, Err: errors.New("no")}
+		locks := scriptedLocker{began: time.Now(), answer: func(time.Duration, locker.Observer) error { return down }}
+		attempt := NewAttempt(&Spec{ConnectWait: 10 * time.Second, Out: &output.Printer{}}, locks)
+		attempt.connectWaitUsed = 8 * time.Second
+		if _, err := attempt.Acquire(t.Context(), nil); err == nil || time.Since(locks.began) != 2*time.Second {
+			t.Errorf("Acquire returned %v after %v, want an error after the remaining 2s", err, time.Since(locks.began))
+		}
+	})
+}

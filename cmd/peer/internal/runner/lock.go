@@ -19,7 +19,8 @@ func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 	sigs := CatchSignals()
 	defer signal.Stop(sigs.raw)
 	spec.unignoreStopSignal()
-	giveUpAt := time.Now().Add(spec.ConnectWait)
+	began := time.Now()
+	giveUpAt := began.Add(spec.ConnectWait)
 	open := func() (locker.Locker, error) { return openLocker(ctx, connector, spec) } // it may have to ask the agent
 	boot := newBootWait(spec)
 	locks, err := retryWhileAgentIsDown(sigs, open, func(why error) bool { return time.Now().Before(giveUpAt) || boot.continuesAfter(why) })
@@ -34,6 +35,7 @@ func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 
 	attempt := NewAttempt(spec, locks)
 	defer attempt.Close()
+	attempt.connectWaitUsed = time.Since(began)
 	held, err := attempt.Acquire(ctx, sigs.exceptReloads)
 	for boot.continuesAfter(err) {
 		if s := sleepUnlessSignaled(sigs.exceptReloads, locker.AgentRetryInterval); s != 0 {
