@@ -70,7 +70,7 @@ const parentAndChildren = `exec 2>/dev/null
 		echo >>$D/ready; while :; do sleep 0.01; done'
 	sh -c "$child" & setsid sh -c "$child" &
 	trap 'echo main USR1 >>$D/log' USR1; trap 'echo main TERM >>$D/log' TERM
-	echo >>$D/ready; until test -e $D/exit; do sleep 0.01; done`
+	echo >>$D/ready; until test -e $D/exit; do sleep 0.01; done; exit 0`
 
 func TestMainSignalSparesChildrenUntilTheStopIsWidened(t *testing.T) {
 	t.Parallel()
