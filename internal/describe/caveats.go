@@ -1,7 +1,6 @@
 package describe
 
 import (
-	"slices"
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
@@ -17,7 +16,7 @@ var warningCaveats = map[string]string{
 	warning.AddressUnreachable: "a member is unreachable",
 	warning.Conflict:           "two members have the same name",
 	warning.CutOff:             "no other member responds",
-	warning.MajorityDiffers:    "members disagree on redis.majority_of",
+	warning.MajorityDiffers:    "members have different rules for locks",
 	warning.MajorityTooLow:     "Redis has too many servers",
 	warning.NoConnection:       "a member is unreachable",
 	warning.NotHeard:           "heartbeats are being lost",
@@ -58,26 +57,4 @@ var warningCaveats = map[string]string{
 }
 
 // Caveats summarises the problems that do not affect the verdict, or returns "".
-func Caveats(s api.Status) string {
-	var parts []string
-	if len(s.Expected.Problems) > 0 {
-		parts = append(parts, RunProblems(s.Expected.Problems))
-	}
-	switch n := len(s.Services.Degraded); {
-	case n == 1:
-		parts = append(parts, count(n, "service")+" is degraded")
-	case n > 1:
-		parts = append(parts, count(n, "service")+" are degraded")
-	}
-	for _, w := range s.Warnings {
-		if caveat := warningCaveats[w.Code]; caveat != noCaveat && !slices.Contains(parts, caveat) {
-			parts = append(parts, caveat)
-		}
-	}
-	// A pause ends by itself, so it comes last, where a narrow screen cuts the text off.
-	pause := warningCaveats[warning.RedisNewPrimary]
-	if i := slices.Index(parts, pause); i >= 0 {
-		parts = append(slices.Delete(parts, i, i+1), pause)
-	}
-	return strings.Join(parts, " and ")
-}
+func Caveats(s api.Status) string { return strings.Join(RankedCaveats(s), " and ") }
