@@ -95,9 +95,12 @@ type RedisConfig struct {
 	// SentinelPasswordFile has the password of the Sentinels, in place of the one in the URL.
 	SentinelPasswordFile string `yaml:"sentinel_password_file"`
 	Prefix               string `yaml:"prefix"` // of the keys; default "peer:"
-	// MajorityOf is the number of Redis servers, with which locks stay exclusive through a failover;
-	// see lockclient.Config.MajorityOf. It must be the same on all hosts. Default 0, which is off.
+	// MajorityOf is the number of Redis servers; see lockclient.Config.MajorityOf. It must be the same
+	// on all hosts. Default: 3 with Sentinel, and otherwise 1.
 	MajorityOf int `yaml:"majority_of"`
+	// AllowTwoHolders grants locks even where Redis cannot keep them exclusive; see
+	// lockclient.Config.AllowTwoHolders. It must be the same on all hosts.
+	AllowTwoHolders bool `yaml:"allow_two_holders"`
 	// WaitReplicas is how many replicas must confirm a grant; default 0.
 	WaitReplicas int `yaml:"wait_replicas"`
 	// QuietAfterStart is for how long after its start the Redis grants no locks. It must
@@ -126,6 +129,7 @@ func (r RedisConfig) Client() lockclient.Config {
 		PasswordFile:    r.PasswordFile,
 		Prefix:          r.Prefix,
 		MajorityOf:      r.MajorityOf,
+		AllowTwoHolders: r.AllowTwoHolders,
 		WaitReplicas:    r.WaitReplicas,
 		QuietAfterStart: r.QuietAfterStart,
 		NoHistory:       r.History == "false",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
+	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/expected"
 	"github.com/peerhq/peer/agent/internal/feed"
@@ -39,6 +40,7 @@ type locking struct {
 	expected *expected.Reader // reads the elections and jobs that have a history
 
 	lastForecast atomic.Pointer[lockclient.Forecast] // nil without Sentinels, and at first
+	doctor       atomic.Pointer[doctor.Doctor]       // compares Redis with the other members'; nil at first
 }
 
 func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
@@ -49,13 +51,14 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	lc.Logger = logger.Named("lock")
 	lk.metrics = newLockMetrics()
 	lc.OnEvent = func(e lockclient.Event) {
-		if !api.IsElectionLock(e.Name) { // standbys hold those too
+		if !lockinfo.IsAuxiliary(e.Name) {
 			lk.metrics.countLoss(e)
 			logLoss(lc.Logger, e)
 			events.Add(feed.FromLockEvent(e, lk.cfg.Name))
 		}
 	}
 	lc.OnForecast = func(f lockclient.Forecast) { lk.lastForecast.Store(&f) }
+	lc.Veto = lk.veto
 	lk.client, err = lockclient.Start(lc)
 	if err != nil {
 		return err
@@ -64,12 +67,21 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 	lk.finder = election.NewFinder(lk.list)
 	lk.expected = expected.NewReader(func(ctx context.Context) (expected.Snapshot, error) { return expected.Read(ctx, lk.client) })
 	lk.leases = leases.New(leases.Config{
-		Node: lc.Node, MajorityOf: lc.MajorityOf,
+		Node:  lc.Node,
 		Locks: lk.client, User: func(ctx context.Context) access.User { return access.CallerOf(ctx).User() },
 		Waiters: lk.cfg.HTTP.LockWaiters, Limits: lk.limits, Observe: lk.metrics.observeAcquire, Logger: logger, Rand: lk.cfg.Seams.Rand,
 		CallerPID: httpserver.ClientPID, OnLoss: lc.OnEvent,
 	})
 	return nil
+}
+
+// veto returns why this host must grant no locks although its Redis works, or nil.
+func (lk *locking) veto() error {
+	dr := lk.doctor.Load()
+	if dr == nil || lk.cfg.Redis.AllowTwoHolders {
+		return nil
+	}
+	return dr.Refusal()
 }
 
 // logLoss logs e if it is the loss of a lock. A lock that a stopping agent leaves in Redis is not
@@ -179,13 +191,13 @@ func (lk *locking) stats() lockclient.Stats {
 // isOutage reports whether locks do not work, for a reason other than the pause of a new primary.
 func isOutage(st lockclient.Stats) bool { return !st.Up && !lockinfo.IsPause(st.LastError) }
 
-// majorityState describes Redis under redis.majority_of. It is zero during an outage, when the term in
+// majorityState describes the servers of Redis. It is zero during an outage, when the term in
 // st may be out of date.
 func (lk *locking) majorityState(st lockclient.Stats) majority.State {
 	if isOutage(st) {
 		return majority.State{}
 	}
-	return majority.StateOf(lk.cfg.Redis.MajorityOf, st.Term)
+	return majority.StateOf(lk.cfg.Redis.Client(), st.Term)
 }
 
 // pauseLeft returns how much longer locks with the default time to live are paused, or 0 if st shows
@@ -230,7 +242,7 @@ func (lk *locking) forecast() lockclient.Forecast {
 	return *cmp.Or(lk.lastForecast.Load(), new(lockclient.Forecast))
 }
 
-// warnings returns the warnings about redis.majority_of, logins and failovers. There are none during an outage.
+// warnings returns the warnings about servers, logins and failovers. There are none during an outage.
 func (lk *locking) warnings() []api.Warning {
 	if lk.client == nil {
 		return nil
@@ -271,7 +283,11 @@ func (lk *locking) status() api.StatusLocks {
 	out := api.StatusLocks{Held: st.Held, Waiting: st.Waiting, Backend: api.LockBackend{
 		Kind: api.BackendRedis, Addr: st.Addr, Keyspace: lk.cfg.locks().Keyspace(), Up: st.Up, LatencyMS: text.Millis(st.Latency),
 		Primary: st.Primary, MajorityOf: lk.cfg.Redis.MajorityOf, PausedMS: lk.pauseLeft(st).Milliseconds(),
+		Servers: lk.cfg.Redis.Client().Servers(), AllowTwoHolders: lk.cfg.Redis.AllowTwoHolders,
 	}}
+	if reason := lk.veto(); reason != nil {
+		out.Backend.Differs = reason.Error()
+	}
 	if lk.cfg.Mode == api.ModeDev {
 		out.Backend.Kind = api.BackendEmbedded
 	}

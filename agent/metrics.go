@@ -178,7 +178,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	st := c.locks.stats()
 	_, isRefused := c.locks.login.Refusal()
 	gauge(descRedis, oneIf(st.Up && !isRefused))
-	if c.cfg.Redis.MajorityOf > 0 {
+	if !c.cfg.Redis.AllowTwoHolders {
 		gauge(descPaused, oneIf(lockinfo.IsPause(st.LastError)))
 	}
 	if redundant, known := c.locks.redundancy(st); known {

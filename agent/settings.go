@@ -56,7 +56,7 @@ var settings = sync.OnceValue(func() []Setting {
 })
 
 // StrayVariables returns a warning for every environment variable in environ that looks like a
-// misspelt setting. Config.Warnings includes them.
+// misspelt setting. Config.Warnings includes them, except that Load fails for one that is meant for Redis.
 func StrayVariables(environ []string) []string {
 	return config.FormatWarnings(config.CheckUnknownVariables(environ))
 }

@@ -60,6 +60,7 @@ func (mon *monitor) start() {
 	}
 	c.Forecast = mon.locks.forecast
 	mon.doctor = doctor.Start(c)
+	mon.locks.doctor.Store(mon.doctor)
 }
 
 func (mon *monitor) stop() {

@@ -16,7 +16,8 @@ import (
 )
 
 // TryAcquire takes the lock name if it is free and has no waiters. Otherwise it returns a
-// *HeldError. It waits only for the answer of Redis.
+// *HeldError. It waits only for the answer of Redis, and up to three seconds for the first lock
+// that a Redis ever grants.
 func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
 	return c.acquire(ctx, name, false, opts)
 }
@@ -33,8 +34,8 @@ func (c *Client) TryAcquire(ctx context.Context, name string, opts ...Option) (*
 // Redis reports a transient condition, such as a failover, a slot migration or
 // Config.QuietAfterStart, or a node of a Cluster does not answer. Then it asks again until ctx's
 // deadline, or for the lock's TTL if ctx has no deadline. A waiter that is in the queue already
-// keeps its place and asks again until Redis is back. See OnRetry. The wait for a new primary under
-// Config.MajorityOf does not count towards that TTL.
+// keeps its place and asks again until Redis is back. See OnRetry. The pause after a restart or
+// failover does not count towards that TTL.
 func (c *Client) Acquire(ctx context.Context, name string, opts ...Option) (*Lock, error) {
 	return c.acquire(ctx, name, true, opts)
 }
@@ -50,9 +51,7 @@ func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Opt
 		err = ErrClosed
 	default:
 		defer c.store.tasks.End()
-		if c.servers > 0 && !advisory.IsMarked(ctx) {
-			r.Servers = c.cfg.MajorityOf
-		}
+		r.guardsWork = !advisory.IsMarked(ctx)
 		var l *Lock
 		l, withdrawn, err = c.obtainOrWithdraw(ctx, r)
 		if err == nil {
@@ -80,8 +79,8 @@ func (c *Client) obtainOrWithdraw(ctx context.Context, r *request) (l *Lock, wit
 	return l, nil, err
 }
 
-// withdraw removes the failed request r from Redis. If r may have been granted, then under
-// Config.MajorityOf its withdrawal too counts only once a majority has it. A successor could otherwise
+// withdraw removes the failed request r from Redis. If r may have been granted, then its
+// withdrawal too counts only once a majority of the servers has it. A successor could otherwise
 // have the grant alone, and every host would take it for a running job.
 func (c *Client) withdraw(r *request) <-chan struct{} {
 	mayBeGranted := r.refusedGrant || r.Unanswered
@@ -188,6 +187,12 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		if c.closing.Load() {
 			return a, sent, ErrClosed
 		}
+		if r.guardsWork {
+			if err := c.refusal(); err != nil {
+				return a, sent, err
+			}
+			r.Servers = c.rules()
+		}
 		sent = lease.Now()
 		acquire := r.Acquire
 		if r.mayBeInRedis {
@@ -200,6 +205,16 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 			return a, sent, reply.Err
 		}
 		a, err = script.DecodeAnswer(reply.Value)
+		if c.detectMiniredis(err) {
+			continue
+		}
+		if young, ok := errors.AsType[*script.YoungTermError](err); ok && young.IsFirst {
+			if err := c.awaitFirstTerm(ctx, young.Left); err != nil {
+				return a, sent, err
+			}
+			attempt = 0
+			continue
+		}
 		if quiet, ok := errors.AsType[*script.MinUptimeError](err); ok {
 			e := &backend.Error{Addr: c.store.Addr, Cause: string(CauseStarted), Action: backend.Retry, Err: quiet}
 			e.Fix = "wait, or lower " + naming.Choose("Config.QuietAfterStart", "redis.quiet_after_start")
@@ -226,7 +241,7 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		if a.IsForeignWithoutExpiry() {
 			err = c.foreignValueError(r)
 		}
-		if err != nil || !a.Held || attempt == maxLateGrants || sent.Add(lease.SafeDuration(r.TTL)).After(lease.Now()) {
+		if err != nil || !a.Held || attempt >= maxLateGrants || sent.Add(lease.SafeDuration(r.TTL)).After(lease.Now()) {
 			return a, sent, err
 		}
 	}
@@ -290,7 +305,7 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 
 // trustsHandOvers reports whether a message that hands over a lock is a grant. Otherwise it is a hint
 // to ask again, because only an acquisition checks the server's uptime, its term and its replicas.
-func (c *Client) trustsHandOvers() bool { return c.cfg.QuietAfterStart == 0 && c.servers == 0 }
+func (c *Client) trustsHandOvers() bool { return c.cfg.QuietAfterStart == 0 && c.rules().Count == 0 }
 
 // retryQueued repeats the acquisition for the queued request r. It returns nil, nil if r stays in
 // the queue.
@@ -318,7 +333,7 @@ var (
 // duration span, beginning no earlier than sent.
 func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sent lease.Moment, span time.Duration) (*Lock, error) {
 	now := lease.Now()
-	holder, ok := lease.NewHolder(now, sent, span, r.TTL, rideout.LeftAtRenewal(r.TTL, c.cfg.MajorityOf))
+	holder, ok := lease.NewHolder(now, sent, span, r.TTL, rideout.LeftAtRenewal(r.TTL))
 	if !ok {
 		return nil, c.timeoutError(fmt.Errorf("%w: within %v", errLateGrant, span))
 	}
@@ -354,7 +369,7 @@ func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sen
 // known, and the error is an *UnavailableError. Both wrap ctx's cause.
 func (c *Client) explainDeadline(ctx context.Context, r *request, err error) error {
 	cause := context.Cause(ctx)
-	if !errors.Is(ctx.Err(), context.DeadlineExceeded) || !errors.Is(err, cause) {
+	if !errors.Is(ctx.Err(), context.DeadlineExceeded) || !errors.Is(err, cause) || errors.Is(err, errFirstTerm) {
 		return err
 	}
 	if r.unreplicated != nil { // Redis has responded, and was waiting for its replicas

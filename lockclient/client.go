@@ -30,7 +30,7 @@ const (
 //
 // A Client runs these goroutines: one that pings Redis, one that calls OnEvent if that is set, one
 // that periodically resolves host names, one that follows the primary if there are Sentinels, one
-// each for Config.MajorityOf and Config.OnForecast, two for each subscription (from the first waiter
+// that checks its term, one for Config.OnForecast, two for each subscription (from the first waiter
 // on), and short-lived ones: for each batch of commands, for renewals, for the heartbeats of waiters,
 // and to withdraw abandoned requests. Close waits for all of them.
 type Client struct {
@@ -39,7 +39,9 @@ type Client struct {
 	seq  atomic.Uint64 // sequence number of the last request
 	meta string        // default holder metadata (node, PID, command), encoded for Redis
 
-	servers   serverCount
+	servers       serverCount
+	usesMiniredis atomic.Bool // see detectMiniredis
+
 	terms     termWatcher
 	store     store
 	requests  requestTable
@@ -60,11 +62,17 @@ func Start(cfg Config) (*Client, error) {
 	if err := c.open(); err != nil {
 		return nil, fmt.Errorf("start lock client: %w", err)
 	}
+	if c.servers > 0 {
+		c.store.tasks.Go(c.terms.run)
+	}
+	if c.cfg.OnForecast != nil && c.store.HasSentinels() {
+		c.store.tasks.Go(c.forecastLoop)
+	}
 	cfg.warnIgnored()
 	return c, nil
 }
 
-// open validates the configuration, creates the backend and starts the background goroutines.
+// open validates the configuration, and creates and starts the backend.
 func (c *Client) open() (err error) {
 	if err := c.cfg.validate(); err != nil {
 		return err
@@ -93,17 +101,11 @@ func (c *Client) open() (err error) {
 	c.renewer.c = c
 	c.renewer.Wake = c.renewer.renewDue
 	c.events = startEvents(c.cfg.OnEvent)
-	c.servers = serverCount(c.cfg.MajorityOf)
+	c.servers = serverCount(c.cfg.Servers())
 	c.terms.c = c
 	c.terms.wake = make(chan struct{}, 1)
 	c.terms.news = make(chan struct{})
 	c.store.Start()
-	if c.servers > 0 {
-		c.store.tasks.Go(c.terms.run)
-	}
-	if c.cfg.OnForecast != nil && c.store.HasSentinels() {
-		c.store.tasks.Go(c.forecastLoop)
-	}
 	return nil
 }
 

@@ -119,7 +119,7 @@ func TestOnlyTheFirstResumeReadsAllSharedHolders(t *testing.T) {
 				t.Errorf("%s: all holds were read %d times, want %d", after, got, want)
 			}
 		}
-		c := w.Client("a", func(cfg *lockclient.Config) { cfg.QuietAfterStart = time.Second })
+		c := w.Client("a", locktest.AllowTwoHolders, func(cfg *lockclient.Config) { cfg.QuietAfterStart = time.Second })
 		writer := locktest.Hold(t, c, "demo")
 		for i := range readers {
 			go c.Acquire(t.Context(), "demo", lockclient.Slots(readers), lockclient.Resumable(fmt.Sprint(i)))

@@ -75,24 +75,24 @@ type Config struct {
 	Command string
 	// TTL is how long a lock remains held after its holder has died. Default: 15 s.
 	TTL time.Duration
-	// MajorityOf is the number of Redis servers: the primary and all its replicas. If it is set, two
-	// holders never overlap because Redis has failed over, was partitioned, has restarted or has lost
-	// its data. A grant or renewal then counts only once a majority of the servers has it, and a new
-	// primary grants a lock only after that lock's time to live; until then Acquire retries, and
-	// TryAcquire fails with CauseNewPrimary. All clients must set the same number, and their user needs
-	// the rights +info and +wait. A Cluster is refused. See "When the guarantees apply" in the package
-	// documentation. Default: 0, which is off.
+	// MajorityOf is the number of Redis servers: the primary and all its replicas. A grant or renewal
+	// counts only once a majority of them has it. Few users need to set it; see Servers for the default,
+	// and the manual's redis.md for when another number helps. All clients must use the same one.
 	MajorityOf int
+	// AllowTwoHolders grants locks even where a failover, restart, flush or eviction of Redis can give
+	// them to two holders. Without it, the client refuses every lock in a Cluster, and in a Redis whose
+	// scripts may not call INFO. See "When the guarantees apply" in the package documentation.
+	AllowTwoHolders bool
 	// WaitReplicas is how many replicas must confirm a grant. If they do not within a
 	// quarter of the time to live, at least 100 ms, the lock is released and the error is
-	// ErrNotReplicated. This makes it less likely that a failover loses a grant, but not
-	// impossible: a replica that did not confirm may be promoted. It costs a round
+	// ErrNotReplicated. With AllowTwoHolders, this makes it less likely that a failover loses a grant,
+	// but not impossible: a replica that did not confirm may be promoted. It costs a round
 	// trip. Default: 0.
 	WaitReplicas int
-	// QuietAfterStart is how long after a start of Redis no lock is granted. If it is at
-	// least the longest time to live in use, two clients cannot hold a lock when Redis
-	// restarts without its data. All clients must set it, and their user needs the right
-	// +info. During that time, Acquire retries and TryAcquire fails. Default: 0.
+	// QuietAfterStart is how long after a start of Redis no lock is granted. It is for use with
+	// AllowTwoHolders: if it is at least the longest time to live in use, two clients cannot hold a
+	// lock when Redis restarts without its data. All clients must set it, and their user needs the
+	// right +info. During that time, Acquire retries and TryAcquire fails. Default: 0.
 	QuietAfterStart time.Duration
 
 	// NoHistory makes RecordRun write nothing.
@@ -108,14 +108,38 @@ type Config struct {
 	OnEvent func(Event)
 	// OnForecast makes the client monitor Redis, as an agent does. If URL lists Sentinels, the client
 	// questions them every 30 s, and calls it with the result from one goroutine; it must not call
-	// Close. Examine calls it once, after it has also tried each replica. With MajorityOf, an idle
+	// Close. Examine calls it once, after it has also tried each replica. With Sentinels, an idle
 	// client also writes every 10 s, so that Stats shows replicas that lag. Default: none.
 	OnForecast func(Forecast)
+	// Veto is asked before each request for a lock, and by Stats. It returns why other clients may keep
+	// their locks elsewhere, or nil. That reason refuses new locks with CauseDiffers, unless
+	// AllowTwoHolders is set. An agent uses it when most members have another Redis. Default: none.
+	Veto func() error
 	// Rand is the source of the client's random ID. Default: crypto/rand.Reader.
 	Rand io.Reader
 
 	files  *redisconn.Files                                    // the password and certificate files
 	lookup func(context.Context, string) ([]netip.Addr, error) // resolves names for Dial; for tests
+}
+
+// sentinelServers is the smallest number of servers among which Sentinel can fail over safely.
+const sentinelServers = 3
+
+// Servers returns the number of Redis servers of which a majority must have each grant: MajorityOf if that is
+// set, or else 3 with Sentinels and 1 without. It is never learned from Redis, so that clients cannot disagree.
+// It is 0 with AllowTwoHolders, and for a Cluster.
+func (c Config) Servers() int {
+	switch {
+	case c.AllowTwoHolders:
+		return 0
+	case c.MajorityOf != 0:
+		return c.MajorityOf
+	case backend.UsesCluster(c.Redis, c.URL):
+		return 0
+	case backend.UsesSentinels(c.Redis, c.URL):
+		return sentinelServers
+	}
+	return 1
 }
 
 func (c Config) withDefaults() Config {
@@ -182,13 +206,16 @@ func (c Config) validate() error {
 			errors.New(naming.Choose("Config.QuietAfterStart and WaitReplicas", "redis.quiet_after_start and redis.wait_replicas")+" cannot be negative"))
 	}
 	if c.MajorityOf < 0 {
-		errs = append(errs, fmt.Errorf("%s is %d: set it to the number of Redis servers, or to 0", backend.MajoritySetting(), c.MajorityOf))
+		errs = append(errs, fmt.Errorf("%s is %d: set it to the number of Redis servers, or remove it", backend.MajoritySetting(), c.MajorityOf))
 	}
 	return errors.Join(errs...)
 }
 
 // warnIgnored logs the fields of a valid c that have no effect. c must be without its defaults.
 func (c Config) warnIgnored() {
+	if c.AllowTwoHolders && c.MajorityOf != 0 {
+		naming.WarnIgnored(c.Logger, backend.MajoritySetting(), "beside "+naming.Choose("Config.AllowTwoHolders", "redis.allow_two_holders"))
+	}
 	switch {
 	case c.TLS == nil:
 	case !backend.UsesTLS(c.URL):
@@ -227,7 +254,7 @@ const (
 func (c Config) backend() backend.Config {
 	b := backend.Config{
 		Redis: c.Redis, URL: c.URL, Username: c.Username, ServerName: c.ServerName, TLS: c.TLS, Files: c.files,
-		Dial: c.Dial, Lookup: c.lookup, Timeout: min(max(c.TTL, minCallTimeout), maxCallTimeout), MajorityOf: c.MajorityOf,
+		Dial: c.Dial, Lookup: c.lookup, Timeout: min(max(c.TTL, minCallTimeout), maxCallTimeout), MajorityOf: c.Servers(),
 	}
 	if b.Dial == nil {
 		b.Dial = (&net.Dialer{KeepAlive: 15 * time.Second, Control: segment.LimitUnlessLocal}).DialContext

@@ -15,7 +15,7 @@
 // have a go-redis client, set Config.Redis instead of the URL.
 //
 // The package requires Redis 6 or later, or Valkey. It works with a single server, with Sentinel,
-// and with Redis Cluster 7 or later.
+// and, if you set Config.AllowTwoHolders, with Redis Cluster 7 or later.
 //
 // # Where to start
 //
@@ -31,7 +31,8 @@
 //
 // Inspect, List and ForceRelease are meant for administrative tools. The rest of the API exists for
 // the agent and `peer lock`, which hold locks on behalf of other processes. That includes Resume,
-// Handle, Deadlines, DisableAutoRenew, TopUp, Via, Examine, Mark, TermTransfer and the run history.
+// Handle, Deadlines, DisableAutoRenew, TopUp, Via, Examine, CheckExclusive, Mark, TermTransfer and the run
+// history.
 //
 // # Guarantees
 //
@@ -59,20 +60,19 @@
 // Mutual exclusion and notice of loss depend on three conditions:
 //
 //   - The holder stops working when its context is canceled.
-//   - There is one Redis primary, which keeps its data and never evicts keys (maxmemory-policy
-//     noeviction).
+//   - Nobody deletes the lock's key, and all clients use the same time to live for one lock.
 //   - The Redis server's clock and the holder's clock run at the same rate, to within 1%, and the
 //     server's clock is never set forward.
 //
-// By default, two clients can therefore hold the same lock for up to one TTL if Redis fails over to a
-// replica that has not received the lock, or restarts from an old snapshot or with no data. Two
-// writable servers, as in a partition, allow two holders indefinitely, and issue tokens
-// independently: the newer holder's token may be lower, or even equal.
+// Locks stay exclusive when Redis crashes, fails over, is flushed or evicts keys. The price is that no
+// lock is granted for its time to live afterwards, and that the first lock in a new Redis takes three
+// seconds. The manual's redis.md lists the rare exceptions. The client refuses every lock in a Cluster,
+// and in a Redis whose scripts may not call INFO. It recognizes miniredis, which grants at once.
 //
-// Config.MajorityOf prevents all of these, at the price of a pause after each failover or restart.
-// "Surviving a failover" in the manual's redis.md states that promise and its conditions. With a
-// Cluster, which it does not support, Config.WaitReplicas makes a lost grant less likely, and
-// Config.QuietAfterStart prevents a second holder after a restart.
+// With Config.AllowTwoHolders, two clients can hold the same lock for up to one TTL if Redis loses it.
+// Two writable servers, as in a partition, then allow two holders indefinitely, and issue tokens
+// independently: the newer holder's token may be lower, or even equal. Config.WaitReplicas makes a lost
+// grant less likely, and Config.QuietAfterStart prevents a second holder after a restart.
 //
 // With one writable server, fencing works even if a condition is not met. The resource must reject every
 // token that is lower than one it has already seen, and a holder must claim the resource with its

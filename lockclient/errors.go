@@ -141,9 +141,11 @@ const (
 	CauseTLS        Cause = "tls"              // the server has no TLS, or a certificate was refused
 	CauseClients    Cause = "too many clients" // maxclients is reached
 	CauseDatabase   Cause = "database"         // there is no database with this number
-	CauseCommand    Cause = "unsupported"      // an old Redis or a proxy does not know a command
-	CauseStarted    Cause = "just started"     // Config.QuietAfterStart has not passed yet
-	CauseNewPrimary Cause = "new primary"      // Config.MajorityOf is waiting until earlier holders have stopped
+	CauseCommand    Cause = "unsupported"      // Redis or a proxy lacks a command, or Redis is a Cluster
+	CauseStarted    Cause = "just started"     // Config.QuietAfterStart, or the wait for the first lock ever, has not passed yet
+	CauseNewPrimary Cause = "new primary"      // after a failover, restart or flush, earlier holders may still be running
+	CauseEviction   Cause = "eviction"         // Redis has evicted keys, which may have been locks
+	CauseDiffers    Cause = "differs"          // other hosts keep their locks elsewhere, see Config.Veto
 	CauseOther      Cause = "other"
 )
 

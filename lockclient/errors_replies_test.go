@@ -56,8 +56,8 @@ func TestErrorReplyDeterminesHowACallIsRetried(t *testing.T) {
 	} {
 		t.Run(strings.Fields(reply)[0], func(t *testing.T) {
 			withEitherClient(t, func(t *testing.T, w locktest.Env, c *lockclient.Client) {
+				time.Sleep(time.Second) // past the first ping, which could open a second connection, and the first check of the term
 				locktest.Hold(t, c, "warm").Release(t.Context())
-				time.Sleep(time.Second) // past the first ping, which could open a second connection
 				var mu sync.Mutex
 				var conns []*server.Peer
 				var seen []string
@@ -100,7 +100,7 @@ func TestClientFollowsRedisClusterRedirects(t *testing.T) {
 		t.Run(reply, func(t *testing.T) {
 			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 				other := testredis.StartSimulated(t, w.Net.Host("10.0.0.3"))
-				locktest.Hold(t, w.Client("b", func(cfg *lockclient.Config) { cfg.URL = "redis://" + other.Addr() }), "warm")
+				locktest.Hold(t, w.Client("b", locktest.AllowTwoHolders, func(cfg *lockclient.Config) { cfg.URL = "redis://" + other.Addr() }), "warm")
 				seen := make(chan string, 100)
 				other.Mini().Server().SetPreHook(func(conn *server.Peer, cmd string, _ ...string) bool {
 					if cmd == "ASKING" || cmd == "EVALSHA" {

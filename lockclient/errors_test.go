@@ -106,6 +106,9 @@ func TestUnavailableErrorNamesTheServerFault(t *testing.T) {
 			if err != nil {
 				t.Fatalf("Acquire failed after the Redis fault was fixed: %v", err)
 			}
+			for end := time.Now().Add(time.Minute); c.Stats().LastError != nil && time.Now().Before(end); {
+				time.Sleep(10 * time.Millisecond) // until the next check of the term
+			}
 			if s := c.Stats(); !s.Up || s.LastError != nil {
 				t.Errorf("Stats: Up = %v, LastError = %v, want Up = true and no error", s.Up, s.LastError)
 			}

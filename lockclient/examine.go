@@ -26,14 +26,14 @@ type Server struct {
 	Addr      string        // address of Redis, without credentials
 	RoundTrip time.Duration // shortest of three pings
 	// Facts are the fields of Redis's INFO that matter for locks, by their names there. Nil if the
-	// user may not run INFO, which locks do not need.
+	// user may not run INFO.
 	Facts map[string]string
 	// Replicas are the connected replicas, from INFO.
 	Replicas []Replica
 	// Keys counts the keys in the database, to show what fills it. It is nil unless Redis is out of
 	// memory, or uses four fifths of its maxmemory.
 	Keys *KeyCount
-	// Term describes the primary, and is zero without Config.MajorityOf.
+	// Term describes the primary, and is zero with Config.AllowTwoHolders.
 	Term Term
 }
 
@@ -55,7 +55,7 @@ var infoFields = []string{
 // Examine checks whether locks work in the Redis of cfg, including the ACL permissions that they
 // need. Over new connections it pings all primaries, acquires a test lock, waits for it, hands it
 // over and releases it. The error tells why locks do not work, and where. A new primary that only
-// has to wait (see Config.MajorityOf) is no error.
+// has to wait (see Term) is no error.
 func Examine(ctx context.Context, cfg Config) (Server, error) {
 	cfg.OnEvent = nil
 	cfg.Logger = nil
@@ -116,10 +116,13 @@ func (c *Client) examine(ctx context.Context) (s Server, err error) {
 
 // examineTerm tests the majority, for which checkHandover would keep waiting.
 func (c *Client) examineTerm(ctx context.Context) (Term, error) {
-	if c.servers == 0 {
-		return Term{}, nil
+	if err := c.refusal(); err != nil || c.servers == 0 {
+		return Term{}, err
 	}
 	term, err := c.confirmTerm(ctx)
+	if err == nil && term.Evicted > 0 && term.Age < c.cfg.TTL {
+		err = c.evictionError()
+	}
 	return termOf(term), err
 }
 

@@ -496,3 +496,25 @@ func ExampleConfig_Keyspace() {
 	fmt.Println(cfg.Keyspace())
 	// Output: 10.0.0.9:6379/2/staging:
 }
+
+// Unless MajorityOf is set, the URL decides how many servers there are.
+func ExampleConfig_Servers() {
+	fmt.Println(lockclient.Config{URL: "redis://r1"}.Servers())
+	fmt.Println(lockclient.Config{URL: "redis+sentinel://r1,r2,r3/main"}.Servers())
+	fmt.Println(lockclient.Config{URL: "redis+sentinel://r1,r2,r3/main", MajorityOf: 5}.Servers())
+	// Output:
+	// 1
+	// 3
+	// 5
+}
+
+// A Cluster cannot keep a lock exclusive, so it gets none unless you accept the risk.
+func ExampleCheckExclusive() {
+	cfg := lockclient.Config{URL: "redis+cluster://127.0.0.1:1"}
+	fmt.Println("refused:", lockclient.CheckExclusive(context.Background(), cfg) != nil)
+	cfg.AllowTwoHolders = true
+	fmt.Println("refused:", lockclient.CheckExclusive(context.Background(), cfg) != nil)
+	// Output:
+	// refused: true
+	// refused: false
+}

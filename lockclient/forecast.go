@@ -14,7 +14,7 @@ import (
 // Sentinels report. See Config.OnForecast.
 //
 // If Survives is false and Problem is empty, the answer is unknown. That includes a failover in
-// progress, servers that all have one address, and a primary that lacks replicas for Config.MajorityOf,
+// progress, servers that all have one address, and a primary that lacks replicas for a majority,
 // which Term shows.
 type Forecast struct {
 	Primary  string // the address that the Sentinels name; empty if none has answered
@@ -57,11 +57,11 @@ func (c *Client) forecastLoop() {
 func (c *Client) examineFailover(ctx context.Context) failover.Survey {
 	survey := c.store.Survey(ctx)
 	keys := script.KeysOf(c.cfg.Prefix, testLock)
-	rights := keys.MissingRights(keys.Channel(false, c.id), c.servers > 0)
+	rights := keys.MissingRights(keys.Channel(false, c.id), c.rules())
 	if replicas := failover.Promotable(survey); len(replicas) > 0 {
 		survey.Trials = c.store.TryReplicas(ctx, replicas, backend.Command(rights))
 	}
-	survey.Servers = c.cfg.MajorityOf
+	survey.Servers = int(c.servers)
 	if addrs := failover.Unaccounted(survey); len(addrs) > 0 {
 		survey.Strays = c.store.FindStrays(ctx, addrs)
 	}
@@ -69,7 +69,7 @@ func (c *Client) examineFailover(ctx context.Context) failover.Survey {
 }
 
 func (c *Client) judge(survey failover.Survey, term Term) Forecast {
-	survey.Servers = c.cfg.MajorityOf
+	survey.Servers = int(c.servers)
 	survey.Connected = term.Replicas
 	v := failover.Judge(survey)
 	return Forecast{

@@ -115,6 +115,7 @@ func (h Handle) Release(ctx context.Context, dead <-chan struct{}) error {
 func (h *handle) release(ctx context.Context, dead <-chan struct{}) error {
 	c, err := Start(Config{
 		URL: h.URL, Username: h.Username, ServerName: h.ServerName, Prefix: h.Prefix, TTL: h.TTL, files: redisconn.PreloadedFiles(h.Paths, h.Files),
+		AllowTwoHolders: true, // it only releases, so it needs no term
 	})
 	if err != nil {
 		return err

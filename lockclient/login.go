@@ -17,6 +17,7 @@ import (
 func (c *Client) CheckLogin(ctx context.Context) error {
 	cfg := c.cfg // shares c's files, because a pipe cannot be read again
 	cfg.MajorityOf = 0
+	cfg.AllowTwoHolders = true // it only reads, so it needs no term
 	cfg.Logger = hclog.NewNullLogger()
 	cfg.OnEvent = nil
 	cfg.OnForecast = nil

@@ -10,8 +10,8 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// This file and term.go are the client's part of Config.MajorityOf. internal/script/README.md explains
-// the rules, and the words that the code uses.
+// This file and term.go are the client's part of the rules that keep a lock exclusive when Redis fails.
+// internal/script/README.md explains them, and the words that the code uses.
 
 const (
 	// minConfirmTimeout leaves a replica time to answer on a busy host, however short the time to live.
@@ -22,7 +22,7 @@ const (
 	renewalConfirmDivisor = 12
 )
 
-// A serverCount is Config.MajorityOf: the number of Redis servers, or 0 if the rules are off.
+// A serverCount is Config.Servers: the number of Redis servers, or 0 if the rules are off.
 type serverCount int
 
 // replicas returns how many replicas must confirm a write.
@@ -70,6 +70,8 @@ func (c *Client) checkConfirmedBy(r backend.Result, responding int) error {
 	if responding >= c.servers.replicas() {
 		cause.lagging = true
 		fix = "check the load and the disks of the replicas, and the network to them"
+	} else if c.rules().Assumed {
+		fix += "; if there is only one server, set " + backend.MajorityOfOne()
 	}
 	return asUnavailable(&backend.Error{Addr: addr, Cause: backend.CauseReadOnly, Action: backend.Retry, Err: cause, Fix: fix + hint}, "")
 }
@@ -77,7 +79,7 @@ func (c *Client) checkConfirmedBy(r backend.Result, responding int) error {
 // confirmedOutcome is outcomeErr for a renewal, which fails unless a majority has it.
 func (c *Client) confirmedOutcome(r backend.Result) error {
 	if err := outcomeErr(r); err != nil {
-		return err
+		return c.explainRefusal(err)
 	}
 	return c.checkConfirmed(r)
 }
@@ -90,8 +92,8 @@ type noMajorityError struct {
 }
 
 func (e noMajorityError) Error() string {
-	text := fmt.Sprintf("the primary has no majority: %d of %d replicas confirmed a write, and %s: %d requires %d",
-		e.confirmed, e.servers-1, backend.MajoritySetting(), e.servers, e.servers.replicas())
+	text := fmt.Sprintf("the primary has no majority: %d of %d replicas confirmed a write, and a majority of %d servers requires %d",
+		e.confirmed, e.servers-1, e.servers, e.servers.replicas())
 	if e.lagging {
 		text += fmt.Sprintf("; the replicas are connected, but lag by more than %v", maxReplicaWait)
 	}
@@ -112,18 +114,18 @@ func (c *Client) applyMajority(ctx context.Context, r *request, reply backend.Re
 	var term script.Term
 	switch {
 	case err == nil && answer.Held:
+		c.terms.remember(answer.TermBegan)
 		err = c.checkConfirmed(reply)
-		isAdvisory := r.Servers == 0
-		if err != nil || isAdvisory || c.servers.isReviewed(answer, reply) {
+		if err != nil || r.Servers.Count == 0 || c.servers.isReviewed(answer, reply) {
 			return err
 		}
 		term, err = c.confirmTerm(ctx)
 	case errors.As(err, &young):
-		return c.newPrimaryError(young.Left)
+		return c.pausedError(young.Left, young.Evicts)
 	case errors.As(err, &unrecorded):
 		term, err = c.recordTerm(ctx, unrecorded.ID, reply)
 	default:
-		return c.explainNoID(err)
+		return c.explainRefusal(err)
 	}
 	if err != nil {
 		return err
@@ -132,7 +134,7 @@ func (c *Client) applyMajority(ctx context.Context, r *request, reply backend.Re
 		return errTermContinues
 	}
 	c.terms.checkSoon()
-	return c.newPrimaryError(r.TTL - term.Age)
+	return c.pausedError(r.TTL-term.Age, term.Evicted > 0)
 }
 
 // isReviewed reports whether the review of the term covers every replica that has confirmed a grant.
@@ -162,11 +164,14 @@ func (undecidedTermError) Error() string {
 
 func (undecidedTermError) Unwrap() error { return ErrNotReplicated }
 
-// newPrimaryError returns the error for a lock that is paused for the time left.
-func (c *Client) newPrimaryError(left time.Duration) error {
+// pausedError returns the error for a lock that is paused for the time left.
+func (c *Client) pausedError(left time.Duration, serverEvicts bool) error {
+	if serverEvicts {
+		return c.evictionError()
+	}
 	return asUnavailable(&backend.Error{
 		Addr: c.store.Addr, Cause: string(CauseNewPrimary), Action: backend.Retry, Err: pauseError{left},
-		Fix: "wait; " + backend.MajoritySetting() + " pauses each lock for its time to live after a failover or restart",
+		Fix: "wait; each lock is paused for its time to live after a failover, restart or flush",
 	}, "")
 }
 
@@ -182,19 +187,4 @@ func (e pauseError) Error() string {
 func pauseLeft(err error) (left time.Duration, paused bool) {
 	pause, paused := errors.AsType[pauseError](err)
 	return pause.left, paused
-}
-
-// explainNoID converts a *script.NoIDError, and returns any other error unchanged.
-func (c *Client) explainNoID(err error) error {
-	noID, ok := errors.AsType[*script.NoIDError](err)
-	if !ok {
-		return err
-	}
-	e := &backend.Error{Addr: c.store.Addr, Cause: backend.CauseCommand, Action: backend.Final, Err: noID}
-	e.Fix = backend.MajoritySetting() + " needs that id: set it to 0 for this Redis"
-	if noID.Denied {
-		e.Cause = backend.CausePermission
-		e.Fix = backend.MajoritySetting() + " needs INFO: add +info to the ACL of the Redis user"
-	}
-	return asUnavailable(e, "")
 }

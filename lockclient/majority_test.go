@@ -35,6 +35,10 @@ type fakePrimary struct {
 	offset    int      // grows with each WAIT, and the replicas keep up with it
 	onWait    func()   // runs during the next WAIT
 
+	evicted   int
+	restarted time.Time // when the server last restarted
+	promoted  bool      // it has been a replica since
+
 	commandStats string // the reply to INFO commandstats, which is an error if it begins with ERR
 }
 
@@ -44,7 +48,24 @@ func (p *fakePrimary) change(f func()) {
 	f()
 }
 
-func (p *fakePrimary) promote()          { p.change(func() { p.id++ }) }
+func (p *fakePrimary) promote() {
+	p.change(func() {
+		p.id++
+		p.promoted = true
+	})
+}
+
+// restart keeps the data.
+func (p *fakePrimary) restart() {
+	p.change(func() {
+		p.id++
+		p.promoted = false
+		p.evicted = 0
+		p.restarted = time.Now()
+	})
+}
+
+func (p *fakePrimary) evict()            { p.change(func() { p.evicted++ }) }
 func (p *fakePrimary) setReplicas(n int) { p.change(func() { p.replicas = n }) }
 
 func (p *fakePrimary) waitCount() (n int) {
@@ -54,7 +75,12 @@ func (p *fakePrimary) waitCount() (n int) {
 
 func (p *fakePrimary) info() string {
 	var info strings.Builder
-	fmt.Fprintf(&info, "master_replid:%040x\r\nmaster_repl_offset:%d\r\nsync_full:%d\r\n", p.id, p.offset+1, p.fullSyncs)
+	fmt.Fprintf(&info, "# All\r\nmaster_replid:%040x\r\nmaster_repl_offset:%d\r\nsync_full:%d\r\n", p.id, p.offset+1, p.fullSyncs)
+	fmt.Fprintf(&info, "evicted_keys:%d\r\nrun_id:%x\r\n", p.evicted, max(p.restarted.Unix(), 0))
+	fmt.Fprintf(&info, "uptime_in_seconds:%.0f\r\n", time.Since(p.restarted).Seconds())
+	if !p.promoted {
+		info.WriteString("master_replid2:0000\r\n")
+	}
 	for range p.replicas {
 		fmt.Fprintf(&info, "slave0:ip=::1,port=1,state=online,offset=%d,lag=0\r\n", p.offset+1)
 	}
@@ -344,7 +370,7 @@ func TestMajorityOfOneSendsNoWait(t *testing.T) {
 	})
 }
 
-func TestRefusedCommandNamesMajorityOf(t *testing.T) {
+func TestRefusedCommandNamesAllowTwoHolders(t *testing.T) {
 	for _, tt := range []struct {
 		command, reply string
 		cause          lockclient.Cause
@@ -361,7 +387,7 @@ func TestRefusedCommandNamesMajorityOf(t *testing.T) {
 			_, err := c.Acquire(t.Context(), "demo")
 			time.Sleep(time.Minute)
 			for what, err := range map[string]error{"Acquire": err, "Stats().LastError": c.Stats().LastError} {
-				if causeOf(err) != tt.cause || !strings.Contains(err.Error(), "Config.MajorityOf") {
+				if causeOf(err) != tt.cause || !strings.Contains(err.Error(), "Config.AllowTwoHolders") {
 					t.Errorf("after %q, %s = %v; want the cause %q and the name of the setting", tt.reply, what, err, tt.cause)
 				}
 			}
@@ -387,7 +413,7 @@ func TestMajorityOfIsRefusedIfNegativeOrWithACluster(t *testing.T) {
 // With the default time to live and grace period, a command is stopped 9.85 s after its last renewal. A failover
 // takes up to 7.5 s.
 func TestHolderRenewsOftenEnoughToOutlastAFailover(t *testing.T) {
-	for servers, want := range map[int]uint64{2: 13, 3: 35} {
+	for servers, want := range map[int]uint64{1: 35, 3: 35} {
 		withPrimary(t, func(t *testing.T, w locktest.Env, _ *fakePrimary) {
 			c := w.Client("a", majorityOf(servers))
 			locktest.Hold(t, c, "demo")

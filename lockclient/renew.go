@@ -91,6 +91,7 @@ func (rn *renewer) handleAnswer(l *Lock, sent lease.Moment, err error) error {
 		l.markLost(err, false)
 	} else if errors.Is(err, ErrExpired) {
 		l.markLost(ErrDeleted, false) // the lease had time left, so the key did not expire
+		rn.c.terms.checkSoon()        // Redis may have lost its data, and this process may soon exit
 	}
 	held := l.updateLease(func(h *lease.Holder) { h.EndRenewal(lease.Now(), sent, err, backend.Backoff) })
 	switch {
@@ -138,7 +139,7 @@ func (rn *renewer) renewNow(ctx context.Context, l *Lock, call script.Call) erro
 
 // ErrNotReplicated means that too few replicas confirmed the grant in time, see
 // Config.WaitReplicas. The lock was released. The *UnavailableError of a primary that lacks the
-// majority of Config.MajorityOf matches it too.
+// majority of the servers matches it too.
 var ErrNotReplicated = errors.New("lock not replicated")
 
 // maxReplicaWait bounds one WAIT command, so that it ends before the read timeout of most clients.

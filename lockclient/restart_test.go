@@ -62,6 +62,7 @@ func TestOnlyAcquireWaitsWhileLocksArePausedAfterRedisStarts(t *testing.T) {
 		var config lockclient.Config
 		c := w.Client("a", func(cfg *lockclient.Config) {
 			cfg.QuietAfterStart = quiet
+			cfg.AllowTwoHolders = true
 			cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: &log})
 			config = *cfg
 		})

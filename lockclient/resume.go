@@ -40,7 +40,7 @@ func Resumable(secret string) Option {
 // ErrNotHeld. After any other error the hold lasts at least as long as before, but its former
 // holder may have lost it: call Resume again.
 //
-// Resume is exempt from the pause of Config.MajorityOf, like a renewal. So forget the secret before
+// Resume is exempt from the pause after a restart or failover, like a renewal. So forget the secret before
 // Release: a replica that missed the release and the next grant would give the hold back.
 func (c *Client) Resume(ctx context.Context, name, secret string) (*Lock, error) {
 	if err := checkName(name); err != nil {
@@ -63,6 +63,7 @@ func (c *Client) resume(ctx context.Context, name, secret string) (*Lock, error)
 	defer c.store.tasks.End()
 	r := &request{began: time.Now(), name: name, wake: make(chan struct{}, 1)}
 	r.Keys = script.KeysOf(c.cfg.Prefix, name)
+	r.Servers = c.rules()
 	Resumable(secret)(r)
 	r.ID = c.newRequestID(r.resumeTag)
 	c.requests.add(r)

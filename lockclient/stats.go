@@ -20,7 +20,7 @@ type Stats struct {
 	LastError error
 	Held      int // locks held
 	Waiting   int // waiters in queues
-	// Term describes the primary, and is zero without Config.MajorityOf. While it is younger than
+	// Term describes the primary, and is zero with Config.AllowTwoHolders. While it is younger than
 	// Config.TTL, LastError has CauseNewPrimary.
 	Term Term
 
@@ -52,7 +52,7 @@ func (c *Client) Stats() Stats {
 	}
 	term, problem := c.terms.state()
 	s.Term = term
-	s.LastError = cmp.Or(s.LastError, problem)
+	s.LastError = cmp.Or(s.LastError, c.refusal(), problem)
 	s.Held, s.Waiting = c.requests.count()
 	return s
 }

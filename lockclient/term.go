@@ -12,11 +12,12 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// A Term describes the current primary of a Redis that is used with Config.MajorityOf. A new term
-// begins after each failover, restart or loss of data, and when a former primary returns.
+// A Term describes the current primary of a Redis. A new term begins after each failover, restart or loss
+// of data, and when a former primary returns.
 type Term struct {
 	// Began is when a majority first confirmed this primary, on this host's clock, or zero if that is
-	// not known. No lock is granted until its time to live has passed since then.
+	// not known. No lock is granted until its time to live has passed since then. The first term of a Redis
+	// pauses no lock, so it counts from a day earlier.
 	Began time.Time
 	// Replicas is the number of replicas that respond.
 	Replicas int
@@ -29,10 +30,14 @@ func termOf(t script.Term) Term {
 	return Term{Began: time.Now().Add(-t.Age), Replicas: t.Replicas}
 }
 
+func (c *Client) termQuery() script.TermQuery {
+	return script.TermQuery{Prefix: c.cfg.Prefix, Servers: c.rules(), FirstSeen: c.terms.firstSeen.Load()}
+}
+
 // readTerm returns the current term. It writes only if the term needs a record or a review, or seems to
 // lack replicas, and then as confirmTerm does.
 func (c *Client) readTerm(ctx context.Context) (script.Term, error) {
-	term, err := c.decodeTerm(c.store.run(ctx, script.ReadTerm(c.cfg.Prefix, c.cfg.MajorityOf), 0))
+	term, err := c.decodeTerm(c.store.run(ctx, c.termQuery().Read(), 0))
 	settled := term.Reviewed && term.Replicas >= c.servers.replicas()
 	if err != nil || settled {
 		return term, err
@@ -61,13 +66,13 @@ func (c *Client) confirmTerm(ctx context.Context) (script.Term, error) {
 
 // probeTerm is confirmTerm with only one step of a review.
 func (c *Client) probeTerm(ctx context.Context) (script.Term, error) {
-	probe := c.runConfirmed(ctx, script.ProbeTerm(c.cfg.Prefix, c.cfg.MajorityOf), c.servers.within(maxReplicaWait))
+	probe := c.runConfirmed(ctx, c.termQuery().Probe(), c.servers.within(maxReplicaWait))
 	term, err := c.decodeTerm(probe)
 	if err != nil {
 		return term, err
 	}
 	term.Replicas = max(term.Replicas, probe.Confirmed) // a replica may have connected during the WAIT
-	if err := c.checkConfirmedBy(probe, term.Replicas); err != nil || term.Began != 0 {
+	if err := c.checkConfirmedBy(probe, term.Replicas); err != nil || term.Began != 0 || c.usesMiniredis.Load() {
 		return term, err
 	}
 	return c.recordTerm(ctx, term.ID, probe)
@@ -78,7 +83,7 @@ func (c *Client) recordTerm(ctx context.Context, id string, probe backend.Result
 	if err := c.checkConfirmed(probe); err != nil {
 		return script.Term{ID: id, Replicas: probe.Confirmed}, err
 	}
-	return c.decodeTerm(c.store.run(ctx, script.RecordTerm(c.cfg.Prefix, c.cfg.MajorityOf, id), 0))
+	return c.decodeTerm(c.store.run(ctx, c.termQuery().Record(id), 0))
 }
 
 func (c *Client) decodeTerm(r backend.Result) (script.Term, error) {
@@ -86,7 +91,11 @@ func (c *Client) decodeTerm(r backend.Result) (script.Term, error) {
 		return script.Term{}, r.Err
 	}
 	term, err := script.DecodeTerm(r.Value)
-	return term, c.explainNoID(err)
+	if c.detectMiniredis(err) {
+		return script.Term{Reviewed: true}, nil
+	}
+	c.terms.remember(term.Began)
+	return term, c.explainRefusal(err)
 }
 
 const (
@@ -106,18 +115,23 @@ const (
 // also knows whether the primary has a majority. Only its goroutine changes that state, so that the
 // log and the statistics do not follow the outcome of each request.
 //
-// Without Config.MajorityOf it does not run, and its state is zero.
+// With Config.AllowTwoHolders it does not run, and its state is zero.
 type termWatcher struct {
 	c         *Client
 	wake      chan struct{} // capacity 1
 	doubted   atomic.Bool   // a write was not confirmed since the last check
 	confirmed atomic.Bool   // a write was confirmed since the last check
+	firstSeen atomic.Int64  // see script.TermQuery
 
 	mu      sync.Mutex
 	term    Term
+	evicts  bool          // the server has evicted keys since its start
 	problem error         // no majority, or a refusal of the commands that the rules need
 	news    chan struct{} // closed and replaced by announce
 }
+
+// remember notes that this client has seen the term that began at that time, unless the time is 0.
+func (w *termWatcher) remember(began int64) { w.firstSeen.CompareAndSwap(0, began) }
 
 // checkSoon ends the pause between two checks.
 func (w *termWatcher) checkSoon() {
@@ -164,7 +178,7 @@ func (w *termWatcher) state() (Term, error) {
 	defer w.mu.Unlock()
 	left := time.Until(w.term.Began.Add(w.c.cfg.TTL))
 	if w.problem == nil && left > 0 {
-		return w.term, w.c.newPrimaryError(left)
+		return w.term, w.c.pausedError(left, w.evicts)
 	}
 	return w.term, w.problem
 }
@@ -172,7 +186,7 @@ func (w *termWatcher) state() (Term, error) {
 // run checks the term until the client closes.
 func (w *termWatcher) run() {
 	ctx := w.c.store.lifetime
-	var logged, previous script.Term
+	var recorded, previous script.Term
 	mustWrite := true // the first check also tests the permission for WAIT
 	watchesLag := w.c.cfg.OnForecast != nil && w.c.servers.replicas() > 0
 	lastConfirmed := time.Now()
@@ -184,6 +198,9 @@ func (w *termWatcher) run() {
 			check = w.c.confirmTerm
 		}
 		term, err := check(ctx)
+		if w.c.usesMiniredis.Load() {
+			return
+		}
 		if w.confirmed.Swap(false) {
 			lastConfirmed = time.Now()
 		}
@@ -200,17 +217,30 @@ func (w *termWatcher) run() {
 		if err != nil && !concernsMajority(err) { // an outage, which the backend reports
 			continue
 		}
-		w.setState(termOf(term), err)
-		isNew := term.ID != logged.ID || term.Began != logged.Began
-		if isNew && term.Began != 0 && term.Age < w.c.cfg.TTL {
-			logged = term
-			w.c.cfg.Logger.Warn("redis has a new primary or has lost its data; each lock is paused for its time to live",
-				"addr", w.c.store.Addr, "since", term.Age.Round(time.Second))
+		w.setState(term, err)
+		w.logPause(recorded, term)
+		if term.Began != 0 {
+			recorded = term
 		}
 	}
 }
 
-// concernsMajority reports whether err, from a check, comes from Config.MajorityOf rather than from an
+// logPause logs if term pauses locks for a new reason. before is the last term that had a record.
+func (w *termWatcher) logPause(before, term script.Term) {
+	isYoung := func(t script.Term) bool { return t.Began != 0 && t.Age < w.c.cfg.TTL }
+	isNew := term.ID != before.ID || term.Began != before.Began
+	keepsEvicting := isYoung(before) && before.Evicted > 0
+	switch log := w.c.cfg.Logger; {
+	case !isNew || !isYoung(term):
+	case term.Evicted == 0:
+		log.Warn("redis has a new primary or has lost its data; each lock is paused for its time to live",
+			"addr", w.c.store.Addr, "since", term.Age.Round(time.Second))
+	case !keepsEvicting:
+		log.Warn("redis evicts keys; no lock can be acquired", "addr", w.c.store.Addr, "err", w.c.evictionError())
+	}
+}
+
+// concernsMajority reports whether err, from a check, comes from the rules rather than from an
 // outage.
 func concernsMajority(err error) bool {
 	u, ok := errors.AsType[*UnavailableError](err)
@@ -219,10 +249,11 @@ func concernsMajority(err error) bool {
 }
 
 // setState stores the result of a check, and logs the beginning and the end of a problem.
-func (w *termWatcher) setState(term Term, problem error) {
+func (w *termWatcher) setState(term script.Term, problem error) {
 	w.mu.Lock()
 	hadProblem := w.problem != nil
-	w.term = term
+	w.term = termOf(term)
+	w.evicts = term.Evicted > 0
 	w.problem = problem
 	w.mu.Unlock()
 	switch log := w.c.cfg.Logger; {

@@ -10,8 +10,8 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// A TermTransfer passes the age of a Term to a planned successor of the primary, so that Config.MajorityOf
-// causes no pause. It serves `peer redis switch`, and programs that take locks have no use for it.
+// A TermTransfer passes the age of a Term to a planned successor of the primary, so that locks
+// are not paused. It serves `peer redis switch`, and programs that take locks have no use for it.
 //
 // It only reads and writes the term. Finish can give a lock two holders unless the caller has first made the
 // checks in internal/script/README.md.
@@ -19,6 +19,7 @@ type TermTransfer struct {
 	ID        string // the old primary's replication ID
 	Servers   int    // the number of servers for which the term was recorded
 	FullSyncs int64  // the old primary's count of full syncs, all of which the term has outlasted
+	Evicted   int64  // its count of evicted keys, none of them in this term
 
 	transfer script.Transfer
 }
@@ -29,7 +30,7 @@ func StartTermTransfer(ctx context.Context, cfg Config, primary redis.Scripter) 
 	cfg = cfg.withDefaults()
 	transfer := script.Transfer{Prefix: cfg.Prefix, Token: rand.Text()}
 	read := func() (script.ExportedTerm, error) {
-		reply, err := eval(ctx, primary, transfer.Export(cfg.MajorityOf))
+		reply, err := eval(ctx, primary, transfer.Export(script.Servers{Count: cfg.Servers(), Assumed: cfg.MajorityOf == 0}))
 		if err != nil {
 			return script.ExportedTerm{}, err
 		}
@@ -46,7 +47,7 @@ func StartTermTransfer(ctx context.Context, cfg Config, primary redis.Scripter) 
 		return nil, err
 	}
 	transfer.Term = term
-	return &TermTransfer{ID: term.ID, Servers: term.Servers, FullSyncs: term.FullSyncs, transfer: transfer}, nil
+	return &TermTransfer{ID: term.ID, Servers: term.Servers, FullSyncs: term.FullSyncs, Evicted: term.Evicted, transfer: transfer}, nil
 }
 
 // reviewTerm does once what a running client does every few seconds.

@@ -1,5 +1,5 @@
 // Package advisory marks requests for locks that guard no work, such as the entries with which
-// candidates list themselves. A new Redis primary grants them at once under redis.majority_of, so that
+// candidates list themselves. A new Redis primary grants them at once, so that
 // candidates and priorities are known by the time that it elects a leader.
 //
 // A program's own locks must always wait, so this is not one of lockclient's public options.

@@ -18,7 +18,20 @@ const WaitForever time.Duration = -1
 // Redis has replyTimeout, comes first. Thus the caller can also tell a held lock from a silent
 // Redis. The opposite order would not work: the cancelled wait might have acquired the lock in
 // Redis, and TryAcquire would then report it as held.
+//
+// The first lock that a Redis ever grants takes three seconds, which do not count towards wait. replyTimeout
+// must be at least half of that.
 func AcquireWithin(
+	ctx context.Context, c *lockclient.Client, name string, wait, replyTimeout time.Duration, timedOut error, opts []lockclient.Option,
+) (*lockclient.Lock, error) {
+	l, err := acquireWithin(ctx, c, name, wait, replyTimeout, timedOut, opts)
+	if u, ok := errors.AsType[*lockclient.UnavailableError](err); ok && u.Cause == lockclient.CauseStarted {
+		return acquireWithin(ctx, c, name, 0, replyTimeout, timedOut, opts)
+	}
+	return l, err
+}
+
+func acquireWithin(
 	ctx context.Context, c *lockclient.Client, name string, wait, replyTimeout time.Duration, timedOut error, opts []lockclient.Option,
 ) (*lockclient.Lock, error) {
 	if wait < 0 {

@@ -15,12 +15,11 @@ const (
 	RedisNone       RedisState = "none"       // no Redis is configured
 	RedisConnecting RedisState = "connecting" // Redis has neither responded nor failed yet
 	RedisUp         RedisState = "up"
-	RedisPaused     RedisState = "paused" // a new primary grants no locks yet (redis.majority_of)
+	RedisPaused     RedisState = "paused" // a new primary grants no locks yet
 	RedisDown       RedisState = "down"   // Redis is unreachable or refuses locks, and LastError says why
 )
 
-// RedisStateOf returns the state that an agent reports with b. Releases without redis.majority_of
-// never report a pause.
+// RedisStateOf returns the state that an agent reports with b.
 func RedisStateOf(b api.LockBackend) RedisState {
 	switch {
 	case b.Kind == api.BackendNone:
@@ -35,7 +34,7 @@ func RedisStateOf(b api.LockBackend) RedisState {
 	return RedisConnecting
 }
 
-// IsPause reports whether err is only the wait for a new primary under redis.majority_of.
+// IsPause reports whether err is only the wait for a new primary.
 func IsPause(err error) bool {
 	u, ok := errors.AsType[*lockclient.UnavailableError](err)
 	return ok && u.Cause == lockclient.CauseNewPrimary

@@ -23,7 +23,7 @@ const (
 	KeyFile            = "key_file"            // The gossip keys have changed, but the key file could not be updated.
 	LimitReached       = "limit_reached"       // Clients have recently reached one of the agent's limits.
 	LogDropped         = "log_dropped"         // Log lines were dropped, because their reader is too slow or has exited.
-	MajorityDiffers    = "majority_differs"    // Members have different values of redis.majority_of.
+	MajorityDiffers    = "majority_differs"    // Members differ in redis.majority_of or redis.allow_two_holders.
 	MajorityTooLow     = "majority_too_low"    // Redis has more servers than redis.majority_of.
 	NameCase           = "name_case"           // Two members' names differ only in case, which DNS ignores.
 	NoConnection       = "no_connection"       // A member cannot reach a neighbour that the others keep in rotation.
@@ -31,7 +31,7 @@ const (
 	NotReturned        = "not_returned"        // A host has not returned ten minutes after its agent stopped cleanly.
 	OutOfRotation      = "out_of_rotation"     // This member keeps dropping out of rotation, and must wait to return.
 	PacketsLost        = "packets_lost"        // Most heartbeats between this member and its neighbours are lost or late.
-	RedisDiffers       = "redis_differs"       // Members keep their locks in different places, so two can hold the same lock.
+	RedisDiffers       = "redis_differs"       // Members keep their locks in different places, so only most of them grant any.
 	RedisNewPrimary    = "redis_new_primary"   // Redis has a new primary, so each lock is paused for its time to live.
 	RedisNoFailover    = "redis_no_failover"   // Locks work now, but would not return if the Redis primary's host died.
 	ReloadRefused      = "reload_refused"      // The last reload failed, so the agent still uses its old settings.
@@ -81,7 +81,7 @@ const (
 	RedisChanged        = "redis_changed"          // The Redis settings have changed, but the agent has not been restarted.
 	RedisCut            = "redis_cut"              // The connection to Redis broke.
 	RedisDatabase       = "redis_database"         // Redis has no database with the configured number.
-	RedisEviction       = "redis_eviction"         // Redis may delete locks when its memory is full.
+	RedisEviction       = "redis_eviction"         // Redis may delete locks when its memory is full, or has done so.
 	RedisJustStarted    = "redis_just_started"     // Redis has just started, so locks are paused (redis.quiet_after_start).
 	RedisLoading        = "redis_loading"          // Redis is still loading its data.
 	RedisNearlyFull     = "redis_nearly_full"      // Redis uses more than 80% of its maxmemory.
@@ -91,7 +91,7 @@ const (
 	RedisPermission     = "redis_permission"       // The Redis user lacks a permission that locks need.
 	RedisReadOnly       = "redis_read_only"        // Redis is a replica, or a primary with too few replicas.
 	RedisRefused        = "redis_refused"          // Nothing listens at the Redis address.
-	RedisReplicaLag     = "redis_replica_lag"      // A replica is so far behind that a failover would lose locks.
+	RedisReplicaLag     = "redis_replica_lag"      // With redis.allow_two_holders, a replica is so far behind that a failover would lose locks.
 	RedisReplication    = "redis_replication"      // Too few replicas respond for redis.wait_replicas, or none is spare.
 	RedisSlow           = "redis_slow"             // A round trip to Redis takes too long.
 	RedisThere          = "redis_there"            // Another member's agent cannot reach Redis.
@@ -99,7 +99,7 @@ const (
 	RedisTLS            = "redis_tls"              // Redis does not use TLS, or a certificate was refused.
 	RedisTooManyClients = "redis_too_many_clients" // Redis has reached its maxclients.
 	RedisUnknownHost    = "redis_unknown_host"     // The host name of Redis does not resolve.
-	RedisUnsupported    = "redis_unsupported"      // Redis, or a proxy in front of it, lacks a command that locks need.
+	RedisUnsupported    = "redis_unsupported"      // Redis is a Cluster, or it or a proxy lacks a command that locks need.
 	RedisWrongType      = "redis_wrong_type"       // Another program uses one of peer's keys in Redis.
 )
 

@@ -14,9 +14,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // useAll exercises the lock operations with two clients of the same Redis.
@@ -107,7 +110,7 @@ func TestLocksWorkOverAUnixSocket(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	s := locktest.StartRedis(t, "--unixsocket", filepath.Join(dir, "s"))
+	s := locktest.StartUnusedRedis(t, "--unixsocket", filepath.Join(dir, "s"))
 	at := func(cfg *lockclient.Config) { cfg.URL = "unix://" + filepath.Join(dir, "s") + "?db=3" }
 	useAll(t, s.Client(t, at), s.Client(t, at))
 	if n := s.Do("DBSIZE"); n != int64(0) {
@@ -138,33 +141,32 @@ func commandsUsed(servers ...*locktest.Server) map[string]bool {
 	return used
 }
 
-// Options that need extra ACL permissions work with the documented ones, and report a permission
-// error without them.
+// Options work with the documented ACL, and report a permission error if it lacks their command.
 func TestOptionsNeedTheirDocumentedPermissions(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	for _, tt := range []struct {
-		lead   string
-		change func(*lockclient.Config)
-		works  error
+		command string
+		change  func(*lockclient.Config)
+		works   error
 	}{
-		{"`redis.wait_replicas`", func(cfg *lockclient.Config) {
+		{"wait", func(cfg *lockclient.Config) {
 			cfg.WaitReplicas = 1
 			cfg.TTL = 8 * time.Second
 		}, lockclient.ErrNotReplicated},
-		{"`redis.quiet_after_start`", func(cfg *lockclient.Config) { cfg.QuietAfterStart = time.Millisecond }, nil},
+		{"info", func(cfg *lockclient.Config) { cfg.QuietAfterStart = time.Millisecond }, nil},
 	} {
 		s := locktest.StartRedis(t)
-		user := locktest.WithLimitedUser(t, locktest.MinimalRights(t), s)
-		_, err := s.Client(t, user, tt.change).TryAcquire(t.Context(), "demo")
+		user := locktest.WithLimitedUser(t, append(locktest.MinimalRights(t), "-"+tt.command), s)
+		_, err := s.Client(t, user, locktest.AllowTwoHolders, tt.change).TryAcquire(t.Context(), "demo")
 		var u *lockclient.UnavailableError
 		if !errors.As(err, &u) || u.Cause != lockclient.CausePermission {
-			t.Errorf("%s: TryAcquire without the permission = %v, want the cause %q", tt.lead, err, lockclient.CausePermission)
+			t.Errorf("TryAcquire without +%s = %v, want the cause %q", tt.command, err, lockclient.CausePermission)
 		}
-		s.Do(append([]any{"ACL", "SETUSER", "peer"}, moreRights(t, tt.lead)...)...)
+		locktest.WithLimitedUser(t, locktest.MinimalRights(t), s)
 		time.Sleep(2100 * time.Millisecond) // INFO reports uptime in whole seconds, and may be one ahead
 		if _, err := s.Client(t, user, tt.change).TryAcquire(t.Context(), "other"); !errors.Is(err, tt.works) {
-			t.Errorf("%s: TryAcquire with the permission = %v, want %v", tt.lead, err, tt.works)
+			t.Errorf("TryAcquire with +%s = %v, want %v", tt.command, err, tt.works)
 		}
 	}
 }
@@ -186,6 +188,7 @@ func TestDocumentedACLIsSufficientAndMinimal(t *testing.T) {
 	countsSubcommands := s.Since("7.0") // older versions do not count subcommands
 	unused := func() (rights []any) {
 		used := commandsUsed(s)
+		used["wait"] = true // only with replicas, see TestMajorityNamesAMissingPermission
 		if s.Since("6.2") {
 			used["getset"] = true // earlier releases use it; this one only on Redis 6.0
 		}
@@ -235,9 +238,17 @@ func TestDocumentedACLWorksForEveryURLForm(t *testing.T) {
 	secure := locktest.FreeAddr(t, false)
 	_, port, _ := net.SplitHostPort(secure)
 	socket := filepath.Join(dir, "s")
-	s := locktest.StartRedis(t, "--unixsocket", socket, "--tls-port", port, "--tls-auth-clients", "no",
+	s := locktest.StartUnusedRedis(t, "--unixsocket", socket, "--tls-port", port, "--tls-auth-clients", "no",
 		"--tls-cert-file", filepath.Join(dir, "cert.pem"), "--tls-key-file", filepath.Join(dir, "key.pem"),
 		"--tls-ca-cert-file", filepath.Join(dir, "cert.pem"))
+	testredis.AgeTerm("tcp", s.Addr, nil)
+	for db := 3; db <= 7; db++ {
+		for _, key := range []string{"peer:term", "peer:term:notes"} {
+			rdb := redis.NewClient(&redis.Options{Addr: s.Addr, DB: db})
+			rdb.Set(t.Context(), key, s.Do("GET", key), 0)
+			rdb.Close()
+		}
+	}
 	user := locktest.WithLimitedUser(t, locktest.MinimalRights(t), s)
 	for _, url := range []string{
 		"redis://" + s.Addr, "redis://" + s.Addr + "/0", "redis://" + s.Addr + "/3", "redis://peer:SECRET@" + s.Addr + "/4",

@@ -107,10 +107,11 @@ func TestCallsWithDeadConnectionsAreResent(t *testing.T) {
 	})
 }
 
-// The client opens only a limited number of new connections to a slow or stalled Redis.
+// The client opens only a limited number of new connections to a slow or stalled Redis. It needs some once a
+// round trip takes longer than the 1.9 s between two renewals.
 func TestClientOpensFewConnectionsToSlowRedis(t *testing.T) {
 	slow.Simulation(t)
-	for rtt, limit := range map[time.Duration]int{time.Second: 0, 2500 * time.Millisecond: 8, 4 * time.Second: 12, 0: 150} {
+	for rtt, limit := range map[time.Duration]int{time.Second: 0, 2500 * time.Millisecond: 20, 4 * time.Second: 12, 0: 150} {
 		t.Run(rtt.String(), func(t *testing.T) {
 			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 				f := &locktest.Firewall{}

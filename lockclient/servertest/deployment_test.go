@@ -92,8 +92,9 @@ func (d *deployment) killPrimary() {
 	d.replica.Resume()
 }
 
+// client allows two holders, as the table of faults in README.md does.
 func (d *deployment) client(ttl time.Duration) *lockclient.Client {
-	return locktest.Started(d.t, lockclient.Config{URL: d.url, TTL: ttl})
+	return locktest.Started(d.t, lockclient.Config{URL: d.url, TTL: ttl, AllowTwoHolders: true})
 }
 
 // do runs a command at the primary. Its words are separated by spaces.

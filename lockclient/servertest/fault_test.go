@@ -40,7 +40,7 @@ func TestHolderLearnsOfLossBeforeTheNextGrant(t *testing.T) {
 				b := w.Client("b")
 				l := locktest.Hold(t, a, "demo", mode.Options...)
 				next := locktest.AcquireInBackground(t, b, "demo")
-				time.Sleep(w.TTL + w.TTL*time.Duration(phase)/24)
+				time.Sleep(w.TTL + w.TTL*time.Duration(phase)/96 + 7*time.Millisecond) // not between a renewal and its reply
 				if !l.Valid() {
 					t.Fatalf("the lock was lost before the network was cut: %v", l.Err())
 				}
@@ -288,6 +288,7 @@ func TestLockIsAcquiredAndKeptOnASlowLink(t *testing.T) {
 		t.Run(fmt.Sprint(tt.share), func(t *testing.T) {
 			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 				a := w.Client("a")
+				time.Sleep(time.Second) // the first check of the term decides which script is used
 				warm := locktest.Hold(t, a, "warm")
 				time.Sleep(time.Second)
 				warm.Release(t.Context())
@@ -649,6 +650,12 @@ func TestDeletedOrOverwrittenKeyLosesTheLock(t *testing.T) {
 					if !errors.As(err, &u) || u.Cause != lockclient.CauseWrongType {
 						t.Errorf("error = %v, want CauseWrongType", err)
 					}
+				case "flushed":
+					if isMiniredis := w.Net != nil; isMiniredis && err != nil {
+						t.Error(err)
+					} else if !isMiniredis {
+						wantCause(t, "a request after the flush", err, lockclient.CauseNewPrimary)
+					}
 				default:
 					if err != nil {
 						t.Error(err)
@@ -751,7 +758,7 @@ func TestForceReleaseNotifiesAllSharedHolders(t *testing.T) {
 // its next renewal.
 func TestHolderOfDeletedKeyIsNotifiedOnTakeover(t *testing.T) {
 	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
-		l := locktest.Hold(t, w.Client("a"), "demo")
+		l := locktest.Hold(t, w.Client("a"), "demo", lockclient.WithTTL(4*w.TTL)) // renewed after the waiter's heartbeat
 		next := locktest.AcquireInBackground(t, w.Client("b"), "demo")
 		time.Sleep(200 * time.Millisecond) // lets both clients subscribe
 		lost := lostAt(l)

@@ -18,7 +18,7 @@ func TestMajorityForecastNamesEachMistake(t *testing.T) {
 	d.startSentinels()
 	a, b, c := d.hosts[0], d.hosts[1], d.hosts[2]
 	cfg := lockclient.Config{URL: fmt.Sprintf("redis+sentinel://%s,%s,%s/main", a.sentinelAddr, b.sentinelAddr, c.sentinelAddr), Dial: b.Dial, MajorityOf: 3}
-	locktest.WithLimitedUser(t, append(locktest.MinimalRights(t), "+info", "+wait", "+config|get"), a.server, b.server, c.server)(&cfg)
+	locktest.WithLimitedUser(t, append(locktest.MinimalRights(t), "+config|get"), a.server, b.server, c.server)(&cfg)
 	var forecast lockclient.Forecast
 	cfg.OnForecast = func(f lockclient.Forecast) { forecast = f }
 	await := func(what string, ok func() bool) {

@@ -331,8 +331,8 @@ func TestMajorityIsUndisturbedByALostReplica(t *testing.T) {
 	})
 }
 
-// A user with the manual's minimal permissions needs INFO and WAIT too. An error names the setting and
-// the permission that is missing.
+// With replicas, a user needs both INFO and WAIT. An error names the permission that is missing, and the
+// setting that needs neither.
 func TestMajorityNamesAMissingPermission(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
@@ -345,19 +345,19 @@ func TestMajorityNamesAMissingPermission(t *testing.T) {
 		locktest.WithLimitedUser(t, append(locktest.MinimalRights(t), rights...), a.server)(&cfg)
 		return a.startClient(cfg, outlastingTTL)
 	}
-	for missing, present := range map[string]string{"+info": "+wait", "+wait": "+info"} {
-		client := clientWith(present)
+	for missing, removal := range map[string]string{"+info": "-info", "+wait": "-wait"} {
+		client := clientWith(removal)
 		namesBoth := func(err error) bool {
 			u, ok := errors.AsType[*lockclient.UnavailableError](err)
-			return ok && u.Cause == lockclient.CausePermission && strings.Contains(u.Error(), "MajorityOf") && strings.Contains(u.Error(), missing)
+			return ok && u.Cause == lockclient.CausePermission && strings.Contains(u.Error(), "AllowTwoHolders") && strings.Contains(u.Error(), missing)
 		}
-		testenv.Eventually(t, "the idle client's Stats.LastError names MajorityOf and "+missing, func() bool { return namesBoth(client.Stats().LastError) })
+		testenv.Eventually(t, "the idle client's Stats.LastError names AllowTwoHolders and "+missing, func() bool { return namesBoth(client.Stats().LastError) })
 		if _, err := client.Acquire(t.Context(), "job"+missing); !namesBoth(err) {
 			t.Errorf("without %s, Acquire = %v, want the cause %q, the setting and the permission", missing, err, lockclient.CausePermission)
 		}
 		client.Close()
 	}
-	for name, l := range holdEach(t, clientWith("+info", "+wait")) {
+	for name, l := range holdEach(t, clientWith()) {
 		if err := errors.Join(l.Renew(t.Context()), l.Release(t.Context())); err != nil {
 			t.Errorf("with both permissions, using a %s failed: %v", name, err)
 		}

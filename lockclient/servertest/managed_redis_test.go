@@ -36,7 +36,7 @@ import (
 // An acl is the set of Redis permissions listed in one version of the documentation.
 type acl struct{ name, base, cluster, sentinel, wait, quiet string }
 
-// releasedACLs returns the ACLs that earlier releases documented. They must keep working, because
+// releasedACLs returns the ACLs that earlier releases documented. They must keep working with AllowTwoHolders, because
 // operators have deployed them.
 func releasedACLs() []acl {
 	const base = "~peer:* &peer:* +ping +eval +evalsha +script|load +get +set +getset +del +exists +pexpire +pttl +time " +
@@ -62,7 +62,7 @@ func manualACL(t *testing.T) acl {
 	row := func(word string) string { return find(`(?m)^- [^:]*` + word + "[^:]*:\\s+`([^`]+)`") }
 	return acl{
 		"manual", find(`(?s)ACL SETUSER peer on >SECRET (.*?)\n\n`),
-		row("Cluster"), row("Sentinel"), row("wait_replicas"), row("quiet_after_start"),
+		row("Cluster"), row("Sentinel"), "", "",
 	}
 }
 
@@ -249,6 +249,7 @@ func TestManagedRedisSupportsEveryFeature(t *testing.T) {
 					cfg.ServerName = d.serverName
 					cfg.Prefix = prefix
 					cfg.Username = a.name + right
+					cfg.AllowTwoHolders = a.name != "manual"
 					cfg.PasswordFile = password
 					if d.name == "sentinel" {
 						cfg.URL = d.url + "?sentinel_username=" + a.name
@@ -283,7 +284,7 @@ func TestManagedRedisSupportsEveryFeature(t *testing.T) {
 	wg.Wait()
 	for _, s := range append(nodes, primary, sentinel) {
 		for _, e := range locktest.Must[[]*redis.ACLLogEntry](t)(s.root.ACLLog(t.Context(), 1000).Result()) {
-			if strings.HasPrefix(e.Username, "manual") && e.Object != "info" { // INFO is optional for Examine
+			if strings.HasPrefix(e.Username, "manual") {
 				t.Errorf("the manual's ACL lacks a permission for the %s %s", e.Reason, e.Object)
 			}
 		}
@@ -347,7 +348,7 @@ func useEveryFeature(t *testing.T, config func(right string) lockclient.Config) 
 		check("after Handle", try("handle"), nil)
 	}
 
-	_, err := lockclient.Examine(ctx, cfg)
+	_, err := lockclient.Examine(ctx, locktest.Accepting(cfg))
 	check("Examine", err, nil)
 
 	replicated := config("-wait")

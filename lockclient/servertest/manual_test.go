@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -155,6 +156,7 @@ func TestManualStepsForOneServerSurviveRedisCrashes(t *testing.T) {
 			if err := held.Release(t.Context()); err != nil {
 				t.Error(err)
 			}
+			cfg.AllowTwoHolders = true // the last crash has paused new locks for five minutes
 			useAll(t, locktest.Started(t, cfg), locktest.Started(t, cfg))
 			_, err := locktest.Started(t, lockclient.Config{URL: "redis://peer:OLD@" + s.Addr}).TryAcquire(t.Context(), "job")
 			wantCause(t, "the old password", err, lockclient.CausePassword)
@@ -183,7 +185,7 @@ func TestSettingStepsStopAtTheFirstError(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	s := startFromFile(t, `rename-command CONFIG ""`)
-	for _, steps := range []string{stepsIn(t, "redis.md", "Persistence and memory", 1)[0], stepsIn(t, "redis.md", "Settings for Sentinel", 2)[1]} {
+	for _, steps := range []string{stepsIn(t, "redis.md", "Persistence and memory", 1)[0], stepsIn(t, "redis.md", "If you allow two holders", 1)[0]} {
 		output, ok := paste(t, s, steps)
 		if ok || strings.Count(output, "ERR") != 1 {
 			t.Errorf("the steps printed %q (success: %v), want a failure with one error", output, ok)
@@ -198,7 +200,7 @@ func TestManualStepsForSentinelSurviveRedisCrashes(t *testing.T) {
 	replicaOf := "replicaof " + strings.Replace(primary.Addr, ":", " ", 1)
 	replicas := []*locktest.Server{startFromFile(t, replicaOf), startFromFile(t, replicaOf)}
 	sentinel := startSentinel(t, primary)
-	steps := stepsIn(t, "redis.md", "Settings for Sentinel", 2)
+	steps := slices.Concat(stepsIn(t, "redis.md", "How long a failover takes", 1), stepsIn(t, "redis.md", "If you allow two holders", 1))
 	for _, s := range append(replicas, primary) {
 		follow(t, s, steps[1])
 		crashAndRestart(t, s)

@@ -238,7 +238,7 @@ func testOwnClients(t *testing.T, kinds []clientKind, uses []clientUse) {
 						// latency before it sets the node's himport field.
 						slow.WithoutRace(t)
 					}
-					cfg := lockclient.Config{Prefix: fmt.Sprint(kind.name, i, ":"), TTL: 3 * time.Minute, WaitReplicas: use.wait}
+					cfg := lockclient.Config{Prefix: fmt.Sprint(kind.name, i, ":"), TTL: 3 * time.Minute, WaitReplicas: use.wait, AllowTwoHolders: kind.nodes}
 					own := func() *lockclient.Client {
 						cfg := cfg
 						options := use.options

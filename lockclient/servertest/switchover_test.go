@@ -66,6 +66,7 @@ func (s *switchover) client(t *testing.T, ttl time.Duration) *lockclient.Client 
 	return s.old.Client(t, func(cfg *lockclient.Config) {
 		cfg.URL = s.url
 		cfg.TTL = ttl
+		cfg.AllowTwoHolders = true // or a pause would hide what the connections do
 	})
 }
 

@@ -163,9 +163,10 @@ func TestDoctorReportsMembersThatUseADifferentRedis(t *testing.T) {
 			p = append(p, w.Start(s))
 		}
 		w.Sleep(time.Minute)
+		const refused = ", redis_differs redis" // no Redis is that of most members
 		for i, want := range []string{
-			"redis_differs other, redis_differs prefix", "redis_differs other, redis_differs prefix",
-			"redis_differs p0+p1, redis_differs prefix", "redis_differs other, redis_differs p0+p1", "",
+			"redis_differs other, redis_differs prefix" + refused, "redis_differs other, redis_differs prefix" + refused,
+			"redis_differs p0+p1, redis_differs prefix" + refused, "redis_differs other, redis_differs p0+p1" + refused, "",
 		} {
 			d, err := p[i].Client().Doctor(w.Context(), "")
 			if err != nil {
@@ -332,7 +333,6 @@ func TestDoctorFindsHostAndRedisFaults(t *testing.T) {
 			{"another password", do("CONFIG", "SET", "requirepass", "other"), do("CONFIG", "SET", "requirepass", ""), "redis_password redis"},
 			{"the Redis does not answer", server.Stall, server.Heal, "redis_timeout redis"},
 			{"the Redis is cut off", server.Cut, server.Heal, "redis_refused redis"},
-			{"a replica lags", lag, func() { replica.Kill() }, "redis_replica_lag redis"},
 			{"the Redis is far", func() { server.Slow(300 * time.Millisecond) }, server.Heal, "redis_slow redis"},
 			{"the data dir is gone", func() { _ = os.Rename(data, moved) }, func() { _ = os.Rename(moved, data) }, "data_dir settings"},
 			{"others may read the key", write("encrypt_file: " + open + "\n"), write("{}\n"), "settings settings"},
@@ -342,6 +342,10 @@ func TestDoctorFindsHostAndRedisFaults(t *testing.T) {
 			{"the agent is stuck", a.Pause, a.Resume, "no_agent agent"},
 			{"no agent", a.Kill, nothing, "no_agent agent"},
 			{"too few replicas", write("redis: {wait_replicas: 1}\n"), write("{}\n"), "no_agent agent, redis_replication redis"},
+			{"a replica lags, and locks do not wait for it", func() {
+				write("redis: {allow_two_holders: true}\n")()
+				lag()
+			}, func() { replica.Kill() }, "no_agent agent, redis_replica_lag redis"},
 			{"no agent, and its port is taken", func() {
 				l, err := net.Listen("tcp", a.Addr())
 				if err != nil {

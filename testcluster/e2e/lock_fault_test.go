@@ -324,6 +324,7 @@ func TestAgentStaysReadyWhileRedisIsDown(t *testing.T) {
 		}
 		w.Unharmed(start)
 		r.RestartEmpty()
+		w.Sleep(lockclient.DefaultTTL) // the pause after a restart
 		backend(true)
 		if _, err := nodes[0].Client().Locks(w.Context()); err != nil {
 			w.Errorf("Locks failed after Redis restarted: %v", err)

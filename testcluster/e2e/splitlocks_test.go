@@ -1,12 +1,18 @@
 package e2e
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster"
+	"github.com/peerhq/peer/testcluster/slow"
 	"github.com/peerhq/peer/testcluster/testredis"
 )
 
@@ -56,4 +62,111 @@ func TestStatusWarnsOfMembersWithDifferentRedis(t *testing.T) {
 			})
 		})
 	}
+}
+
+// startWithPrefixes starts an agent for each letter, which is also its redis.prefix.
+func startWithPrefixes(w *testcluster.World, letters string, change ...func(*agent.RedisConfig)) (nodes []*testcluster.Node) {
+	var join []string
+	for i, letter := range letters {
+		n := w.Start(testcluster.Spec{Name: fmt.Sprint("n", i), Redis: true, Join: join, Config: func(c *agent.Config) {
+			c.Redis.Prefix = string(letter)
+			for _, f := range change {
+				f(&c.Redis)
+			}
+		}})
+		nodes = append(nodes, n)
+		join = []string{nodes[0].Addr()}
+	}
+	return nodes
+}
+
+// granting returns a character for each node: + if it grants a lock, and - if it refuses because Redis differs.
+func granting(w *testcluster.World, nodes ...*testcluster.Node) (marks string) {
+	for _, n := range nodes {
+		lease, err := n.Client().Acquire(w.Context(), "probe", api.LockOptions{Wait: -1})
+		if p, ok := errors.AsType[*api.Problem](err); ok && p.Redis != nil && p.Redis.Cause == "differs" {
+			marks += "-"
+			continue
+		}
+		if err := cmp.Or(err, n.Client().Release(w.Context(), lease)); err != nil {
+			w.Fatal(err)
+		}
+		marks += "+"
+	}
+	return marks
+}
+
+func TestOnlyMostMembersGrantLocks(t *testing.T) {
+	for prefixes, want := range map[string]string{
+		"aa": "++", "ab": "--", "aab": "++-", "abc": "---", "aabb": "----", "aabc": "----", "abbbcbb": "-+++-++",
+	} {
+		t.Run(prefixes, func(t *testing.T) {
+			testcluster.Virtual(t, func(w *testcluster.World) {
+				nodes := startWithPrefixes(w, prefixes)
+				w.Sleep(10 * time.Second)
+				if got := granting(w, nodes...); got != want {
+					w.Errorf("the members that grant locks are %s, want %s", got, want)
+				}
+			})
+		})
+	}
+}
+
+func TestOneWrongHostStopsNobodyElseAndNoHolder(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		nodes := startWithPrefixes(w, "aab")
+		right, rebooted, wrong := nodes[0], nodes[1], nodes[2]
+		held, err := wrong.Client().Acquire(w.Context(), "held", api.LockOptions{TTL: time.Hour})
+		if err != nil {
+			w.Fatal(err)
+		}
+		w.Sleep(10 * time.Second)
+		rebooted.Stop()
+		w.Sleep(time.Minute)
+		if got := granting(w, right, wrong); got != "+-" {
+			w.Errorf("while the third member is down, the members that grant locks are %s, want +-", got)
+		}
+		if _, err := wrong.Client().Renew(w.Context(), held); err != nil {
+			w.Errorf("the lock that the wrong host had granted was not renewed: %v", err)
+		}
+		wrong.Stop()
+		wrong.Restart(func(s *testcluster.Spec) { s.Config = func(c *agent.Config) { c.Redis.Prefix = "a" } })
+		w.Sleep(10 * time.Second)
+		if got := granting(w, right, wrong); got != "++" || !w.Status(right).Verdict.OK {
+			w.Errorf("after the fix, the members that grant locks are %s, and the verdict is %+v; want ++ and ok", got, w.Status(right).Verdict)
+		}
+	})
+}
+
+// The marks of the first members are no longer in Redis, and they probe a newcomer only if it is a juror.
+func TestLateWrongHostOfALargeClusterGrantsNoLocks(t *testing.T) {
+	slow.Test(t)
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		nodes := startWithPrefixes(w, strings.Repeat("a", 20))
+		w.Sleep(10 * time.Second)
+		w.StartRedis().RestartEmpty()
+		for _, name := range []string{"late-1", "late-2", "late-3"} {
+			late := w.Start(testcluster.Spec{Name: name, Redis: true, Join: []string{nodes[0].Addr()}})
+			w.Sleep(10 * time.Second)
+			if got := granting(w, nodes[0], nodes[19], late); got != "++-" {
+				w.Errorf("with %s, the members that grant locks are %s, want ++-", name, got)
+			}
+		}
+	})
+}
+
+func TestAllowTwoHoldersGrantsInSpiteOfAnotherRedisAndWarnsIfMembersDiffer(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		nodes := startWithPrefixes(w, "ab", func(c *agent.RedisConfig) { c.AllowTwoHolders = c.Prefix == "a" })
+		w.Sleep(10 * time.Second)
+		if got := granting(w, nodes...); got != "+-" {
+			w.Errorf("the members that grant locks are %s, want +-", got)
+		}
+		for _, n := range nodes {
+			namesSetting := func(x api.Warning) bool { return strings.Contains(x.Text, "redis.allow_two_holders") }
+			if warnings := w.Status(n).Warnings; !slices.ContainsFunc(warnings, namesSetting) {
+				w.Errorf("the warnings are %+v, want one about redis.allow_two_holders", warnings)
+			}
+		}
+	})
 }

@@ -109,7 +109,7 @@ func (h *Host) Install(password string, settings ...string) {
 		h.Path("data"), h.Path("redis.log"), strings.Join(settings, "\n")))
 	h.Write("sentinel.conf", fmt.Sprintf("protected-mode no\ndir %s\nlogfile %s\nsentinel monitor %s 127.0.0.1 6379 2\n",
 		h.Dir, h.Path("sentinel.log"), Name))
-	h.Write("peer.yaml", fmt.Sprintf("redis:\n  url: %s\n  majority_of: 3\n  password_file: %s\n  sentinel_password_file: %[2]s\n",
+	h.Write("peer.yaml", fmt.Sprintf("redis:\n  url: %s\n  password_file: %s\n  sentinel_password_file: %[2]s\n",
 		h.cluster.URL(), h.Path("redis.key")))
 }
 

@@ -22,7 +22,7 @@ type Replicated struct {
 // connecting when it returns.
 func StartReplicated(t testing.TB) *Replicated {
 	t.Helper()
-	start := func() *Server { return Start(t, "--repl-diskless-sync-delay", "0") }
+	start := func() *Server { return StartUnused(t, "--repl-diskless-sync-delay", "0") }
 	r := &Replicated{t: t, replicas: []*Server{start(), start()}}
 	r.primary.Store(start())
 	r.front = newProxy(t, func() (net.Conn, error) { return net.Dial("unix", r.primary.Load().socket()) })

@@ -75,8 +75,17 @@ func Binary(t testing.TB) string {
 
 // Start starts a redis-server without persistence on a free loopback port. args are
 // additional settings, such as "--requirepass", "secret". It is stopped when the test
-// ends. See [Binary] for what happens without a redis-server.
+// ends. Its first lock is granted at once, see [AgeTerm]. See [Binary] for what happens without a
+// redis-server.
 func Start(t testing.TB, args ...string) *Server {
+	t.Helper()
+	r := StartUnused(t, args...)
+	AgeTerm("unix", r.socket(), args)
+	return r
+}
+
+// StartUnused is like Start, but the server is empty.
+func StartUnused(t testing.TB, args ...string) *Server {
 	t.Helper()
 	r := &Server{t: t, path: Binary(t), args: args, dir: testenv.ShortDir(t)}
 	r.proxy = newProxy(t, func() (net.Conn, error) { return net.Dial("unix", r.socket()) })

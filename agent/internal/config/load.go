@@ -91,7 +91,7 @@ func Load(src Sources, into any, needed ...string) (*Effective, error) {
 	if slices.Contains(needed, "redis") {
 		l.WarnPasswordSpaces()
 	}
-	l.Warnings = append(l.Warnings, CheckUnknownVariables(src.Environ)...)
+	l.reportUnknownVariables(src.Environ)
 	slices.SortStableFunc(l.Warnings, func(a, b *Warning) int { return a.At.compare(b.At) })
 	return l.Effective, errors.Join(l.needs.filter(l.errs, nil)...)
 }

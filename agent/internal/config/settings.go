@@ -153,8 +153,9 @@ var Settings = []Setting{
 	{Path: "redis.prefix", Help: "prefix every Redis key with `TEXT`", Default: "peer:", Check: checkRedisPrefix},
 	{
 		Path: "redis.majority_of",
-		Help: "keep locks exclusive through a failover among `N` Redis servers, primary included; set on all hosts", Default: "0", Check: checkNotNegative,
+		Help: "count `N` Redis servers, primary included; 0 means 3 with Sentinel, and otherwise 1", Default: "0", Check: checkNotNegative,
 	},
+	{Path: "redis.allow_two_holders", Help: "grant locks even where a failover, restart or eviction can give them to two holders", Default: "false"},
 	{Path: "redis.wait_replicas", Flag: "wait-replicas", Help: "grant a lock only when `N` Redis replicas have it", Default: "0", Check: checkNotNegative},
 	{
 		Path: "redis.quiet_after_start",

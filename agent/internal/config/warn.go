@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,9 +16,11 @@ import (
 )
 
 // This file warns about values that are valid but probably unintended. Values are never
-// corrected, because hosts with an older release would read the same text uncorrected. The hosts
+// corrected, because hosts with another release could read the same text uncorrected. The hosts
 // would then disagree on the cluster's label or the keys of locks. No warning repeats a value,
 // because it may be secret.
+//
+// In a setting of Redis, such a value is an error: the host would take its locks where no other host looks.
 
 // Warning describes a value that is used as written, but is probably unintended. It has
 // the same fields as an error about a setting.
@@ -81,14 +84,42 @@ func (l *loader) warnSuspicious(at Origin, path, text string, v reflect.Value) b
 	}
 	for _, r := range rules() {
 		if (r.applies == nil || r.applies(path, at)) && r.pattern.MatchString(text) {
-			if at.Line > 0 {
-				r.text += " (if this is intended, write !!str before the value)"
-			}
-			l.warn(at, path, "%s", r.text)
+			l.reportSuspicious(at, path, r.text)
 			return true
 		}
 	}
 	return false
+}
+
+// reportSuspicious records text as a warning about the setting at path, or as an error if it is one of Redis.
+func (l *loader) reportSuspicious(at Origin, path, text string) {
+	isRedis := within(path, "redis")
+	if at.Line > 0 {
+		text += " (if this is intended, write !!str before the value)"
+	} else if isRedis {
+		text += " (if this is intended, set it in peer.yaml, with !!str before the value)"
+	}
+	if isRedis {
+		l.addError(&Mistake{Path: path, At: at, Err: errors.New(text)})
+	} else {
+		l.warn(at, path, "%s", text)
+	}
+}
+
+// reportUnknownVariables records the result of CheckUnknownVariables. An unknown PEER_REDIS_ variable is an error.
+func (l *loader) reportUnknownVariables(environ []string) {
+	var forRedis, others []string
+	for _, kv := range environ {
+		if strings.HasPrefix(kv, variablePrefix+"REDIS_") {
+			forRedis = append(forRedis, kv)
+		} else {
+			others = append(others, kv)
+		}
+	}
+	for _, w := range CheckUnknownVariables(forRedis) {
+		l.addError(w)
+	}
+	l.Warnings = append(l.Warnings, CheckUnknownVariables(others)...)
 }
 
 // warnFirstSuspicious applies the rules to the values of a flag or a variable, and stops at the

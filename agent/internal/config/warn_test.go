@@ -19,7 +19,6 @@ func TestSuspiciousValueWarnsOnceAndIsApplied(t *testing.T) {
 		in              input
 		values, warning string
 	}{
-		{input{env: `PEER_REDIS_PREFIX="prod:"`}, `redis.prefix="prod:"`, "PEER_REDIS_PREFIX: the quotes are part"},
 		{input{env: `PEER_CLUSTER='a'`}, `cluster='a'`, "the quotes are part"},
 		{input{env: `PEER_TAGS=a=1,b="2"`}, `tags=a=1 b="2"`, "the quotes are part"},
 		{input{flag: "cluster=“a”"}, "cluster=“a”", "--cluster: the quotes are part"},
@@ -33,7 +32,6 @@ func TestSuspiciousValueWarnsOnceAndIsApplied(t *testing.T) {
 		{input{flag: "tag=zone=$(ZONE)"}, "tags=zone=$(ZONE)", "it has a variable"},
 		{input{flag: "cluster=%STAGE%"}, "cluster=%STAGE%", "it has a variable"},
 		{input{yaml: web + "meta: {v: '${V}'}"}, "services[0]=web", "services[0].meta.v: it has a variable"},
-		{input{yaml: "redis: {url: 'redis://:$SECRET@h'}"}, "redis.url=redis://h", "it has a variable"},
 		{input{yaml: "cluster: '{{ stage }}'"}, "cluster={{ stage }}", "placeholder"},
 		{input{yaml: "cluster: <no value>"}, "cluster=<no value>", "placeholder"},
 		{input{flag: "data-dir=~/p"}, "data_dir=~/p", "begins with ~"},
@@ -57,12 +55,8 @@ func TestSuspiciousValueWarnsOnceAndIsApplied(t *testing.T) {
 		{input{yaml: "join: [a]", files: confD("a.yaml", "join: []")}, "join=a", "a.yaml:1:7: join: an empty value does not remove"},
 		{input{yaml: "tags: {a: b}", files: confD("a.yaml", "tags: {}")}, "tags=a=b", "an empty value does not remove"},
 		{input{yaml: "name: a", files: confD("a.yaml", "name: null")}, "name=a", "an empty value does not remove"},
-		{input{env: "PEER_REDIS_URL=redis://:6379"}, "redis.url=redis://:6379", "names no host"},
-		{input{env: "PEER_REDIS_URL=redis://h/0#x"}, "redis.url=redis://h/0", "what follows # is ignored"},
 		{input{env: "PEER_REDIS_URL=redis://u@h"}, "redis.url=redis://(redacted)@h", "a user but no password"},
-		{input{env: "PEER_REDIS_URL=redis+sentinel://h/m?sentinel_password=SECRET+1"}, "redis.url=redis+sentinel://h/m", "stands for a space"},
 		{input{env: "PEER_REDIS_PASSWORD_FILE=etc/p", files: map[string]string{"p": "SECRET \n"}}, "redis.password_file=etc/p", "the spaces around the password"},
-		{input{env: "PEER_REDIS_ULR=x"}, "", "PEER_REDIS_ULR sets nothing; did you mean PEER_REDIS_URL?"},
 		{input{env: "PEER_SOCKET=/s"}, "", "did you mean PEER_HTTP_SOCKET?"},
 		{input{env: "peer_name=a"}, "", "did you mean PEER_NAME?"},
 		{input{env: "PEER_RETRY_JOIN=a"}, "", "PEER_RETRY_JOIN sets nothing"},
@@ -81,6 +75,23 @@ func TestSuspiciousValueWarnsOnceAndIsApplied(t *testing.T) {
 	}
 }
 
+// Such a value would send this host's locks to a place where no other host looks.
+func TestSuspiciousRedisValueIsAnError(t *testing.T) {
+	for want, in := range map[string]input{
+		"PEER_REDIS_PREFIX: the quotes are part":                    {env: `PEER_REDIS_PREFIX="prod:"`},
+		"redis.url: it has a variable":                              {yaml: "redis: {url: 'redis://:$SECRET@h'}"},
+		"names no host":                                             {env: "PEER_REDIS_URL=redis://:6379"},
+		"what follows # is ignored":                                 {env: "PEER_REDIS_URL=redis://h/0#x"},
+		"stands for a space":                                        {env: "PEER_REDIS_URL=redis+sentinel://h/m?sentinel_password=SECRET+1"},
+		"PEER_REDIS_ULR sets nothing; did you mean PEER_REDIS_URL?": {env: "PEER_REDIS_ULR=x"},
+	} {
+		_, _, _, err := in.load(t)
+		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "SECRET") {
+			t.Errorf("load(%+v) = %v, want an error containing %q", in, err, want)
+		}
+	}
+}
+
 func TestOrdinarySettingsProduceNoWarnings(t *testing.T) {
 	for _, in := range []input{
 		{yaml: config.Sample()},
@@ -91,6 +102,7 @@ func TestOrdinarySettingsProduceNoWarnings(t *testing.T) {
 		{yaml: web + "weight: null\n  checks: []\n  tags: ['rule=Host(`a`,`b`)', 'to=/${1}', 'users=u:$apr1$H6uskk$IgXL']"},
 		{yaml: web + "check: {http: 'http://h/caf%C3%A9?$top=1', interval: 0s}"},
 		{yaml: "name: a", files: map[string]string{"other.yaml": "", "conf.d/README": "", "conf.d/..data/a.yaml": "", "conf.d/a.yaml~": "", "conf.d/a.yaml.dpkg-old": "", "conf.d/a.yaml.disabled": ""}},
+		{yaml: `redis: {prefix: !!str '"prod:"'}`},
 		{flag: "data-dir=data"},
 		{flag: "tag=colour=#fff"},
 		{env: "PEER_TAGS=a=1, b=2\r"},

@@ -44,7 +44,7 @@ func TestFindingNamesTheMissingServerOrTheConnectedOnes(t *testing.T) {
 		"is connected to b:6379":  {},
 	} {
 		d := new(diagnosis)
-		d.checkMajority(3, s, forecast)
+		d.checkMajority(lockclient.Config{MajorityOf: 3}, s, forecast)
 		if got := fmt.Sprint(d.Findings); !strings.Contains(got, want) {
 			t.Errorf("findings = %s, want %q", got, want)
 		}

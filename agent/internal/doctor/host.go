@@ -200,8 +200,12 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 	}
 	policy := s.Facts["maxmemory_policy"]
 	if policy != "" && policy != "noeviction" && s.Facts["maxmemory"] != "0" {
+		outcome := "so peer refuses new ones"
+		if c.AllowTwoHolders {
+			outcome = "so two processes may hold the same lock"
+		}
 		d.addFinding("redis", warning.RedisEviction,
-			"its maxmemory-policy is "+policy+": when memory is full, Redis deletes locks, so two processes may hold the same lock",
+			"its maxmemory-policy is "+policy+": when memory is full, Redis deletes locks, "+outcome,
 			"run `CONFIG SET maxmemory-policy noeviction` in Redis, and set the same policy in redis.conf")
 	}
 	if s.Keys != nil && policy == "noeviction" { // with eviction, full memory is normal
@@ -209,7 +213,7 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 		d.addFinding("redis", warning.RedisNearlyFull, "Redis uses over 80 % of its maxmemory, and cannot grant locks once it is full. "+keys, fix)
 	}
 	for _, r := range s.Replicas {
-		if r.Lag > maxReplicaLag && c.MajorityOf == 0 { // otherwise a failover is safe, and checkMajority counts the replicas
+		if r.Lag > maxReplicaLag && c.AllowTwoHolders { // otherwise a failover is safe, and checkMajority counts the replicas
 			d.addFinding("redis", warning.RedisReplicaLag,
 				fmt.Sprintf("its replica %s is %s behind: a failover would lose recent locks, so two processes could hold the same lock",
 					r.Addr, text.ShortDuration(r.Lag)),
@@ -217,19 +221,19 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 		}
 	}
 	state := "work"
-	if majority.StateOf(c.MajorityOf, s.Term).PauseLeft(lockclient.DefaultTTL) > 0 {
+	if majority.StateOf(c, s.Term).PauseLeft(lockclient.DefaultTTL) > 0 {
 		state = "will work after a pause"
 	}
 	d.addNote("redis", "locks at %s %s; a round trip takes %v", s.Addr, state, s.RoundTrip.Round(10*time.Microsecond))
 	if len(s.Facts) == 0 {
 		d.addNote("redis", "eviction and replication are not checked: the Redis user is not allowed to run INFO (add +info to its ACL)")
 	}
-	if c.MajorityOf > 0 {
-		d.checkMajority(c.MajorityOf, s, forecast)
-	} else {
+	if c.AllowTwoHolders {
 		d.noteDataLoss(c, s)
+	} else {
+		d.checkMajority(c, s, forecast)
 	}
-	d.checkFailover(c.MajorityOf, forecast)
+	d.checkFailover(c.Servers(), forecast)
 }
 
 // fixFor returns the advice for an error of the doctor's own client.

@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -18,9 +19,10 @@ var majorityWarningCodes = []string{
 	warning.RedisNewPrimary, warning.RedisReplication, warning.RedisNoFailover, warning.MajorityTooLow, warning.MajorityDiffers,
 }
 
-// checkMajority reports on a working Redis that is used with redis.majority_of.
-func (d *diagnosis) checkMajority(servers int, s lockclient.Server, f lockclient.Forecast) {
-	state := majority.StateOf(servers, s.Term)
+// checkMajority reports on the servers of a working Redis.
+func (d *diagnosis) checkMajority(c lockclient.Config, s lockclient.Server, f lockclient.Forecast) {
+	servers := c.Servers()
+	state := majority.StateOf(c, s.Term)
 	if w, ok := state.PauseWarning(); ok {
 		d.addNote("redis", "%s; %s", w.Text, w.Fix)
 	}
@@ -37,6 +39,9 @@ func (d *diagnosis) checkMajority(servers int, s lockclient.Server, f lockclient
 	if servers == 2 {
 		d.addNote("redis", "redis.majority_of is 2, so locks stop while either server is down: add a third server, and set it to 3")
 	}
+	if state.Assumed && servers == 1 && len(s.Replicas) > 0 {
+		d.addNote("redis", "it has replicas, so after a failover or restart, locks return only once it has as many again; see `peer help redis`")
+	}
 }
 
 // describeReplicas returns a clause that lists the connected replicas, or "" if there are none.
@@ -51,8 +56,8 @@ func describeReplicas(replicas []lockclient.Replica) string {
 	return "; the primary is connected to " + strings.Join(addrs, ", ")
 }
 
-// checkFailover reports the forecast for a working Redis. A user who has set redis.majority_of for three
-// servers has asked for a failover, so its lack is a problem. For others it only needs attention.
+// checkFailover reports the forecast for a working Redis. A user with three
+// servers or more has asked for a failover, so its lack is a problem. For others it only needs attention.
 func (d *diagnosis) checkFailover(servers int, f lockclient.Forecast) {
 	for _, note := range f.Notes {
 		d.addNote("redis", "%s", note)
@@ -68,35 +73,39 @@ func (d *diagnosis) checkFailover(servers int, f lockclient.Forecast) {
 	}
 }
 
-// noteDataLoss says how a working Redis that is used without redis.majority_of can lose locks.
+// noteDataLoss says how a working Redis that is used with redis.allow_two_holders can lose locks.
 func (d *diagnosis) noteDataLoss(c lockclient.Config, s lockclient.Server) {
 	if s.Facts["aof_enabled"] == "0" && c.QuietAfterStart == 0 {
-		setting := "redis.majority_of to the number of servers (1 without replicas)"
-		if s.Facts["redis_mode"] == "cluster" {
-			setting = "redis.quiet_after_start"
-		}
-		d.addNote("redis",
-			"the append-only file is off, so two processes may hold the same lock after Redis crashes: turn it on as `peer help redis` describes, or set %s", setting)
+		d.addNote("redis", "the append-only file is off, so with redis.allow_two_holders two processes may hold the same lock after Redis crashes: "+
+			"turn it on as `peer help redis` describes, or set redis.quiet_after_start")
 	}
-	switch n := s.Facts["connected_slaves"]; {
-	case n == "" || n == "0":
-	case s.Facts["redis_mode"] != "cluster":
-		d.addNote("redis", "it has %s replicas: a failover may let two processes hold the same lock, unless you set redis.majority_of; see `peer help redis`", n)
-	case c.WaitReplicas == 0:
-		d.addNote("redis", "it has %s replicas: a failover may lose a lock that was granted a moment before; see `peer help redis`", n)
+	if n := s.Facts["connected_slaves"]; n != "" && n != "0" {
+		d.addNote("redis", "it has %s replicas, so with redis.allow_two_holders a failover may let two processes hold the same lock; see `peer help redis`", n)
 	}
 }
 
-// compareMajority returns a warning if the member that r has probed uses Redis with another value of
-// redis.majority_of than this agent. subject names that member. Releases without the setting count as 0.
-func (dr *Doctor) compareMajority(subject string, r cluster.Reach) (api.Warning, bool) {
+// checkRulesChanged reports if the settings on disk have other rules for locks than those in use.
+func (d *diagnosis) checkRulesChanged(inUse, onDisk lockclient.Config) {
+	var change string
+	switch {
+	case inUse.AllowTwoHolders != onDisk.AllowTwoHolders:
+		change = fmt.Sprintf("redis.allow_two_holders has changed to %v", onDisk.AllowTwoHolders)
+	case inUse.MajorityOf != onDisk.MajorityOf:
+		change = fmt.Sprintf("redis.majority_of has changed from %d to %d", inUse.MajorityOf, onDisk.MajorityOf)
+	default:
+		return
+	}
+	d.addFinding("settings", warning.RedisChanged, change+", but the running agent still uses the old value", "restart the agent")
+}
+
+// compareSettings returns a warning if the member that r has probed has other rules for locks than this agent.
+// subject names that member.
+func (dr *Doctor) compareSettings(subject string, r cluster.Reach) (api.Warning, bool) {
 	remote, _ := parseReport(r)
-	theirs := remote.Locks.Backend
-	ours := dr.cfg.Redis.MajorityOf
-	if dr.cfg.Locks == nil || theirs.Kind != api.BackendRedis || theirs.MajorityOf == ours {
+	if dr.cfg.Locks == nil || remote.Locks.Backend.Kind != api.BackendRedis {
 		return api.Warning{}, false
 	}
-	return majority.Mismatch(subject, theirs.MajorityOf, dr.cfg.Name, ours), true
+	return majority.Mismatch(subject, remote.Locks.Backend, dr.cfg.Name, dr.cfg.Redis)
 }
 
 // isPaused reports whether s is not ok because of the wait for a new Redis primary.

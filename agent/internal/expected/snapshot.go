@@ -39,7 +39,7 @@ type Snapshot struct {
 	Full  bool      // the history has no room for the summary of a further election or periodic job
 	// Unknown is set if the present state cannot be read. Nothing in Names then shows that work runs.
 	Unknown *api.Unknown
-	// Majority describes the primary under redis.majority_of. Read leaves it to the caller.
+	// Majority describes the primary. Read leaves it to the caller.
 	Majority majority.State
 
 	// overdueHolders has the process of each overdue job that is still running, by the job's name.

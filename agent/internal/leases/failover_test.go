@@ -2,7 +2,6 @@ package leases
 
 import (
 	"context"
-	"fmt"
 	"testing"
 	"time"
 
@@ -71,20 +70,18 @@ func TestAbandonedRenewalDoesNotExtendTheLock(t *testing.T) {
 	})
 }
 
-func TestWaitingRenewalIsDueSoonerUnderAMajority(t *testing.T) {
+func TestWaitingRenewalIsDueAfterAnEighth(t *testing.T) {
 	const drift = time.Minute / 100 // which the deadline allows for
-	for servers, want := range map[int]time.Duration{0: time.Minute / 3, 3: time.Minute / 8} {
-		runRestart(t, fmt.Sprint("majority_of ", servers), func(w *restartFixture) {
-			w.table.majorityOf = servers
-			lease := w.table.live[w.held.Lease]
-			if got := w.table.renewalCheckDelay(lease.Deadline(), time.Minute); got < want-drift || got > want+drift {
-				w.Errorf("a stream looks for the renewal after %v, want about %v", got, want)
-			}
-			began := time.Now()
-			_, err := w.table.renew(w.Context(), "held", api.LeaseRequest{Lease: w.held.Lease, Wait: true})
-			if took := time.Since(began); err != nil || took < want-2*drift || took > want {
-				w.Errorf("the renewal = %v after %v, want nil shortly before %v", err, took, want)
-			}
-		})
-	}
+	const want = time.Minute / 8
+	runRestart(t, "a lease of one minute", func(w *restartFixture) {
+		lease := w.table.live[w.held.Lease]
+		if got := w.table.renewalCheckDelay(lease.Deadline(), time.Minute); got < want-drift || got > want+drift {
+			w.Errorf("a stream looks for the renewal after %v, want about %v", got, want)
+		}
+		began := time.Now()
+		_, err := w.table.renew(w.Context(), "held", api.LeaseRequest{Lease: w.held.Lease, Wait: true})
+		if took := time.Since(began); err != nil || took < want-2*drift || took > want {
+			w.Errorf("the renewal = %v after %v, want nil shortly before %v", err, took, want)
+		}
+	})
 }

@@ -71,10 +71,9 @@ type Table struct {
 	rand    io.Reader
 	observe func(result string, took time.Duration) // Config.Observe
 
-	majorityOf int                       // Config.MajorityOf
-	callerPID  func(context.Context) int // Config.CallerPID
-	onLoss     func(lockclient.Event)    // Config.OnLoss
-	processes  processWatcher
+	callerPID func(context.Context) int // Config.CallerPID
+	onLoss    func(lockclient.Event)    // Config.OnLoss
+	processes processWatcher
 
 	stopped  context.Context // done when Close begins
 	stop     context.CancelFunc
@@ -118,8 +117,6 @@ type endedLease struct {
 type Config struct {
 	Locks *lockclient.Client // the Table does not close it
 	Node  string             // the name under which Locks records runs
-	// MajorityOf is that of Locks. It decides when a renewal is due.
-	MajorityOf int
 	// User returns the user whose request a context belongs to.
 	User    func(context.Context) access.User
 	Waiters int // how many clients may wait at once; one user may have half of them
@@ -146,7 +143,7 @@ func New(cfg Config) *Table {
 		cfg.Limits = access.NewLimitLog(cfg.Logger)
 	}
 	t := &Table{
-		client: cfg.Locks, majorityOf: cfg.MajorityOf, node: cfg.Node, logger: cfg.Logger, userOf: cfg.User, limits: cfg.Limits,
+		client: cfg.Locks, node: cfg.Node, logger: cfg.Logger, userOf: cfg.User, limits: cfg.Limits,
 		waiters: access.NewPool(cfg.Waiters), holders: access.NewPool(maxLeases), rand: cfg.Rand, observe: cfg.Observe,
 		callerPID: cfg.CallerPID, onLoss: cfg.OnLoss, processes: processWatcher{linger: processLinger},
 		live: map[string]*liveLease{}, ended: map[string]endedLease{},

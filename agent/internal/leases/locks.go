@@ -25,7 +25,7 @@ func (t *Table) Locks(ctx context.Context, after string, limit int) (api.Locks, 
 	}
 	out.Next = next
 	for _, info := range infos {
-		if !api.IsElectionLock(info.Name) {
+		if !lockinfo.IsAuxiliary(info.Name) {
 			out.Locks = append(out.Locks, lockinfo.APILock(info))
 		}
 	}

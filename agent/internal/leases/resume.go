@@ -164,7 +164,7 @@ func (t *Table) awaitRenewal(ctx context.Context, l *liveLease) {
 	}
 	defer context.AfterFunc(t.stopped, cancel)()
 	defer context.AfterFunc(l.Context(), cancel)()
-	sleep(ctx, time.Until(l.Deadline())-rideout.LeftAtRenewal(l.ttl, t.majorityOf))
+	sleep(ctx, time.Until(l.Deadline())-rideout.LeftAtRenewal(l.ttl))
 }
 
 // detach leaves the resumable lock l in Redis for the restarted agent, and returns the

@@ -43,7 +43,7 @@ func TestErrorOnAnotherRedisSaysHowToTurnOffTheHostsMajority(t *testing.T) {
 func TestJobExplainsThePauseAtATerminalButNotToCron(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	r := testredis.Start(t)
+	r := testredis.StartUnused(t)
 	s := openShell(t, r)
 	s.enter("PEER_REDIS_MAJORITY_OF=1 peer job --at-least 1m nightly -- true\n")
 	s.expect("locks are paused for another")

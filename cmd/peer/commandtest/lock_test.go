@@ -110,7 +110,7 @@ func TestLockPassesStdinArgumentsAndEnvironmentToCommand(t *testing.T) {
 	var fences []uint64
 	for range 2 {
 		p := peerLock(t, r, "demo", "--", "sh", "-c", `cat; echo "$PEER_LOCK_NAME"; echo "$PEER_LOCK_FENCE"; env; echo "[$1]"; echo err >&2`, "sh", "a  b\xff")
-		p.Env = append(p.Env, "PEER_REDIS_PASSWORD=secret", "PEER_HTTP_TOKEN=secret", "PEER_REDIS_PASSWORD_FILE=", "MY_PASSWORD=mine", "PEER_LOCK_FENCE=old")
+		p.Env = append(p.Env, "PEER_HTTP_TOKEN=secret", "PEER_REDIS_PASSWORD_FILE=", "MY_PASSWORD=mine", "PEER_LOCK_FENCE=old")
 		p.Stdin = strings.NewReader("from stdin\n")
 		if code := p.run(); code != 0 {
 			t.Fatalf("peer lock: exit status %d, want 0: %s", code, &p.errOut)
@@ -135,8 +135,8 @@ func TestLockPassesStdinArgumentsAndEnvironmentToCommand(t *testing.T) {
 		if !strings.Contains(p.out.String(), "MY_PASSWORD=mine\n") {
 			t.Error("MY_PASSWORD is missing from COMMAND's environment, want it passed on")
 		}
-		if p.errOut.String() != "peer lock: warning: the variable PEER_REDIS_PASSWORD sets nothing; did you mean PEER_REDIS_PASSWORD_FILE? Put the value into a private file, and name that file there\nerr\n" {
-			t.Errorf("stderr = %q, want the PEER_REDIS_PASSWORD warning and then COMMAND's line", &p.errOut)
+		if p.errOut.String() != "err\n" {
+			t.Errorf("stderr = %q, want only COMMAND's line", &p.errOut)
 		}
 	}
 	if fences[1] <= fences[0] {

@@ -19,6 +19,7 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"maps"
 	"net"
 	"net/netip"
@@ -105,23 +106,16 @@ type Backend struct {
 
 // Check returns the error that Open would return for cfg. It reads the files.
 func Check(cfg Config) error {
-	var isCluster bool
+	var err error
 	if cfg.Redis != nil {
-		if err := checkUserClient(cfg.Redis); err != nil {
-			return err
-		}
-		isCluster = clusterOf(cfg.Redis) != nil
+		err = checkUserClient(cfg.Redis)
 	} else {
-		opt, err := clientOptions(cfg)
-		if err != nil {
-			return err
-		}
-		isCluster = opt.IsClusterMode && opt.MasterName == ""
+		_, err = clientOptions(cfg)
 	}
-	if isCluster && cfg.MajorityOf > 0 {
-		return errors.New(clusterConflict())
+	if err == nil && cfg.MajorityOf > 0 && UsesCluster(cfg.Redis, cfg.URL) {
+		return fmt.Errorf("%s cannot count the servers of a Redis Cluster, where locks move between primaries: remove it", MajoritySetting())
 	}
-	return nil
+	return err
 }
 
 // Open returns a Backend, without using the network. Start must be called next.

@@ -51,6 +51,26 @@ func AddrAndDB(rdb redis.UniversalClient, raw string) (addr string, db int) {
 	return "", 0
 }
 
+// UsesCluster reports whether rdb, or else the URL raw, is for a Cluster.
+func UsesCluster(rdb redis.UniversalClient, raw string) bool {
+	if rdb != nil {
+		return clusterOf(rdb) != nil
+	}
+	opt, err := redisconn.ParseURL(raw)
+	return err == nil && opt.IsClusterMode && opt.MasterName == ""
+}
+
+// UsesSentinels reports whether rdb, or else the URL raw, finds its primary through Sentinels.
+func UsesSentinels(rdb redis.UniversalClient, raw string) bool {
+	if rdb != nil {
+		inner, _ := unwrap(rdb)
+		client, ok := inner.(*redis.Client)
+		return ok && client.Options().Addr == failoverAddr
+	}
+	opt, err := redisconn.ParseURL(raw)
+	return err == nil && opt.MasterName != ""
+}
+
 // UsesTLS reports whether url is valid and asks for TLS.
 func UsesTLS(url string) bool {
 	opt, err := redisconn.ParseURL(url)

@@ -96,10 +96,20 @@ func (bt *batch) confirmed() (replicas int, fullSyncs int64) {
 // MajoritySetting returns the name by which the user knows Config.MajorityOf.
 func MajoritySetting() string { return naming.Choose("Config.MajorityOf", "redis.majority_of") }
 
-// clusterConflict says why Config.MajorityOf is refused with a Cluster.
-func clusterConflict() string {
-	return MajoritySetting() + " does not work with a Redis Cluster, where locks move between primaries: remove it, or use Sentinel"
+// MajorityOfOne names the setting with which the user vouches for a single primary.
+func MajorityOfOne() string { return naming.Choose("Config.MajorityOf to 1", "redis.majority_of: 1") }
+
+// AcceptRisk names the one way to use a Redis that cannot keep locks exclusive.
+func AcceptRisk() string {
+	setting := naming.Choose("Config.AllowTwoHolders", "redis.allow_two_holders: true")
+	return "set " + setting + " to accept that two processes may hold the same lock"
 }
+
+// ClusterRisk says why a Cluster is refused.
+const ClusterRisk = "a Redis Cluster can lose a lock in a failover"
+
+// ClusterFix says what to do about ClusterRisk.
+func ClusterFix() string { return "use one server or Sentinel, or " + AcceptRisk() }
 
 // explainMajority completes err, a failure of a batch, if Config.MajorityOf has a part in it.
 // failed comes from batch.failure.
@@ -114,10 +124,10 @@ func (b *Backend) explainMajority(err error, failed string) {
 	}
 	switch {
 	case ofConfirmation && e.Cause == CausePermission:
-		e.Fix = fmt.Sprintf("%s needs %s: add +%s to the ACL of the Redis user", MajoritySetting(), failed, strings.ToLower(failed))
+		e.Fix = fmt.Sprintf("add +%s to the ACL of the Redis user, or %s", strings.ToLower(failed), AcceptRisk())
 	case ofConfirmation && e.Cause == CauseCommand:
-		e.Fix = fmt.Sprintf("%s needs %s: remove the setting, or use a Redis that has that command", MajoritySetting(), failed)
+		e.Fix = fmt.Sprintf("use a Redis that has %s, or %s", failed, AcceptRisk())
 	case redis.HasErrorPrefix(e.Err, "CROSSSLOT"): // a Cluster that neither the URL nor the client reveals
-		e.Fix = clusterConflict()
+		e.Fix = ClusterRisk + ": " + ClusterFix()
 	}
 }

@@ -28,7 +28,7 @@ type Survey struct {
 	// NeedsManualSetup is true with TLS or ACL users, which `peer redis setup` does not support.
 	NeedsManualSetup bool
 
-	Servers   int // the client's MajorityOf
+	Servers   int // the client's Config.Servers
 	Connected int // the replicas that respond to the primary; set only with Servers
 
 	Trials []Trial  // empty unless the replicas were tested

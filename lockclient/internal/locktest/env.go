@@ -39,7 +39,7 @@ func (w Env) Client(name string, change ...func(*lockclient.Config)) *lockclient
 	for _, f := range change {
 		f(&cfg)
 	}
-	c, err := lockclient.Start(cfg)
+	c, err := lockclient.Start(Accepting(cfg))
 	if err != nil {
 		w.T.Fatal(err)
 	}
@@ -142,7 +142,7 @@ const (
 
 func Started(t *testing.T, cfg lockclient.Config) *lockclient.Client {
 	t.Helper()
-	c := Must[*lockclient.Client](t)(lockclient.Start(cfg))
+	c := Must[*lockclient.Client](t)(lockclient.Start(Accepting(cfg)))
 	t.Cleanup(func() { c.Close() })
 	return c
 }
@@ -158,6 +158,18 @@ func ProgramClient(w Env, f *Firewall, opt redis.Options) *redis.Client {
 	w.T.Cleanup(func() { rdb.Close() })
 	return rdb
 }
+
+// Accepting returns cfg, but accepts two holders in a Cluster, and with Sentinels unless cfg states the
+// number of servers. Most tests of those start one server or two, which would grant no locks.
+func Accepting(cfg lockclient.Config) lockclient.Config {
+	assumesSeveral := cfg.MajorityOf == 0 && cfg.Servers() != 1
+	cfg.AllowTwoHolders = cfg.AllowTwoHolders || assumesSeveral
+	return cfg
+}
+
+// AllowTwoHolders is a change for a client that must get locks without a majority of the servers, or right
+// after Redis has lost its data.
+func AllowTwoHolders(cfg *lockclient.Config) { cfg.AllowTwoHolders = true }
 
 // WithRedisClient makes a client use rdb.
 func WithRedisClient(rdb redis.UniversalClient) func(*lockclient.Config) {

@@ -32,8 +32,17 @@ type Server struct {
 	Cmd  *exec.Cmd
 }
 
-// StartRedis starts one with the given extra arguments.
+// StartRedis starts one with the given extra arguments. Its first lock is granted at once, see
+// testredis.AgeTerm.
 func StartRedis(t testing.TB, args ...string) *Server {
+	t.Helper()
+	s := StartUnusedRedis(t, args...)
+	testredis.AgeTerm("tcp", s.Addr, args)
+	return s
+}
+
+// StartUnusedRedis is like StartRedis, but the server is empty.
+func StartUnusedRedis(t testing.TB, args ...string) *Server {
 	t.Helper()
 	s := &Server{T: t, Dir: t.TempDir(), Args: args}
 	for attempt := 0; ; attempt++ {
@@ -115,7 +124,7 @@ func (s *Server) Client(t testing.TB, change ...func(*lockclient.Config)) *lockc
 	for _, f := range change {
 		f(&cfg)
 	}
-	c, err := lockclient.Start(cfg)
+	c, err := lockclient.Start(Accepting(cfg))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,6 +19,11 @@ import (
 // trioTick is so long that the real time which passes during a call does not count.
 const trioTick = time.Hour
 
+var (
+	trio     = script.Servers{Count: 3}
+	trioTerm = script.TermQuery{Prefix: "peer:", Servers: trio}
+)
+
 // A trioReplay runs the model's calls with the real scripts.
 type trioReplay struct {
 	t     *testing.T
@@ -32,7 +37,7 @@ type trioReplay struct {
 // scripts on redis-server.
 func TestMajorityModelMatchesTheRealLuaScripts(t *testing.T) {
 	slow.Simulation(t)
-	rdb := locktest.StartRedis(t).Admin()
+	rdb := locktest.StartUnusedRedis(t).Admin()
 	id := rdb.InfoMap(t.Context(), "replication").Item("Replication", "master_replid")
 	long := time.Now().Add(-10 * trioTick).UnixMilli()
 	invalidRecords := []string{
@@ -70,7 +75,7 @@ func TestMajorityModelMatchesTheRealLuaScripts(t *testing.T) {
 const newFence = 100
 
 func (r trioReplay) request(client int8) *script.Request {
-	return &script.Request{Keys: r.keys, ID: fmt.Sprint("n/", client), Meta: traceMeta, TTL: trioTTL * trioTick, Limit: r.limit, Servers: 3}
+	return &script.Request{Keys: r.keys, ID: fmt.Sprint("n/", client), Meta: traceMeta, TTL: trioTTL * trioTick, Limit: r.limit, Servers: trio}
 }
 
 func (r trioReplay) do(args ...any) any {
@@ -107,11 +112,11 @@ func (r trioReplay) run(call trioCall) string {
 	yes := false
 	switch call.script {
 	case scriptRecord:
-		r.eval(script.RecordTerm("peer:", 3, "f00d")) // the id of an earlier term must have no effect
-		if term := locktest.Must[script.Term](r.t)(script.DecodeTerm(r.eval(script.ProbeTerm("peer:", 3)))); (term.Began == 0) != (call.termAge == noRecord) {
+		r.eval(trioTerm.Record("f00d")) // the id of an earlier term must have no effect
+		if term := locktest.Must[script.Term](r.t)(script.DecodeTerm(r.eval(trioTerm.Probe()))); (term.Began == 0) != (call.termAge == noRecord) {
 			r.t.Fatalf("before %+v, the term is %+v", call, term)
 		}
-		yes = locktest.Must[script.Term](r.t)(script.DecodeTerm(r.eval(script.RecordTerm("peer:", 3, r.id)))).Began != 0
+		yes = locktest.Must[script.Term](r.t)(script.DecodeTerm(r.eval(trioTerm.Record(r.id)))).Began != 0
 	case scriptRenew:
 		yes = r.eval(request.Renew(request.Value(uint64(call.hold.fence), 1))) == int64(1)
 	case scriptHandOver:

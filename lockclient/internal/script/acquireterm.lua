@@ -2,25 +2,36 @@
 -- only if the term (see README.md) is at least as old as the lock's time to live.
 --
 -- KEYS  6 the record of the term   7 the request's tombstone; the others are as in acquire.lua
--- ARGV  5 the quiet period of uptime.lua, or 0   7 number of servers; the others are as in acquire.lua
+-- ARGV  5 the quiet period of uptime.lua, or 0   7 number of servers   8 1 if that number is only assumed;
+--       the others are as in acquire.lua
 -- Returns "withdrawn" if leave.lua has overtaken this call. Nobody waits for that reply.
+--         What readterm.lua and successor.lua return. With an assumed number, miniredis needs no term.
 --         "unrecorded id" if the term has no record. The script has then written, so that a WAIT
 --         can confirm that id for term.lua.
---         "paused left" if the term is too young, with the time left in ms.
+--         "paused left evicted" if the term is too young, with the time left in ms and the count of evicted keys.
+--         "settling left" instead during the wait of the first term.
 --         What acquire.lua returns otherwise, and also if others hold the lock, so that a job is
---         skipped at once and a waiter can join the queue. A grant has one more field: the count of
+--         skipped at once and a waiter can join the queue. A grant has two more fields. One is the count of
 --         full syncs that the term's notes cover. The client compares it with the server's count
 --         after its WAIT, because a sync can finish during the WAIT. The field is -2 while a
 --         heartbeat makes that needless, and -1 without notes or if a promotion needs a review.
+--         The last field of a grant is when the term began.
 if redis.call('EXISTS', KEYS[7]) == 1 then return 'withdrawn' end
 if ARGV[5] ~= '0' then
 --#include uptime.lua
 end
-local term_key, servers = KEYS[6], tonumber(ARGV[7])
---#include readterm.lua
+local term_key, servers, is_assumed = KEYS[6], tonumber(ARGV[7]), ARGV[8] == '1'
 
 local function acquire()
 --#include acquire.lua
+end
+
+local on_miniredis = is_assumed and acquire
+--#include readterm.lua
+--#include firstterm.lua
+if is_assumed then
+--#include successor.lua
+--#include census.lua
 end
 
 local function held_by_others()
@@ -39,19 +50,22 @@ local function held_by_others()
 end
 
 local left = began and began + ARGV[2] - now
+local is_settling = left and left > 0 and is_first_term()
+if is_settling then left = math.min(left, began + first_term_wait - now) end
 if left and left <= 0 then
   local answer = acquire()
   if string.sub(answer, 1, 2) ~= '1 ' then return answer end
 --#include termnotes.lua
 --#include heartbeat.lua
-  if promoted then return answer .. ' -1' end
-  return string.format('%s %.0f', answer, leased and -2 or notes and notes.covered or -1)
+  local covered = promoted and -1 or leased and -2 or notes and notes.covered or -1
+  return string.format('%s %.0f %.0f', answer, covered, began)
 end
 if held_by_others() then
   local answer = acquire()
   -- It is a grant if one of the shared holds has expired meanwhile.
   if string.sub(answer, 1, 2) ~= '1 ' then return answer end
 end
-if left then return string.format('paused %.0f', left) end
+if is_settling then return string.format('settling %.0f', left) end
+if left then return string.format('paused %.0f %s', left, evicted) end
 redis.call('SET', term_key, record or '')
 return 'unrecorded ' .. replid

@@ -65,9 +65,9 @@ func (r *Request) Resume(hold Hold, node string, sharded bool) Call {
 	stored := former.Value(hold.Fence, since)
 	route := r.Keys.routeToHolder(sharded)
 	if r.Limit == Exclusive {
-		return resume.call(&r.Keys, r.Keys.all[:1], append([]any{r.ID, r.TTL.Milliseconds(), stored, r.Value(hold.Fence, since)}, route...)...)
+		return r.extend(resume, r.Keys.all[:1], append([]any{r.ID, r.TTL.Milliseconds(), stored, r.Value(hold.Fence, since)}, route...)...)
 	}
-	return resumeShared.call(&r.Keys, r.Keys.all[4:], append([]any{r.Value(hold.Fence, since), r.TTL.Milliseconds(), stored}, route...)...)
+	return r.extend(resumeShared, r.Keys.all[4:], append([]any{r.Value(hold.Fence, since), r.TTL.Milliseconds(), stored}, route...)...)
 }
 
 // storedMeta returns the meta of the hold id byte for byte: a hold is resumed by its whole value,

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"slices"
 	"strconv"
 	"time"
 )
@@ -40,9 +41,8 @@ type Request struct {
 	Claim time.Duration // queue timeout and initial lease of a waiter; 0 means not to wait
 	Limit int           // how many may hold the lock together, or Exclusive or Unlimited
 
-	// Servers is the number of Redis servers if the request must wait for a new primary, or else 0.
-	// See acquireterm.lua.
-	Servers int
+	// Servers is zero unless the request must wait for a new primary. See acquireterm.lua.
+	Servers Servers
 
 	Strict bool // refuse the request if others share the lock with another Limit
 	// Unanswered is true if an acquisition got no reply, and so may still reach Redis.
@@ -108,9 +108,10 @@ func (r *Request) acquireCall(ticket uint64, repeated bool, n Notify, minUptime 
 	b = strconv.AppendUint(append(b, ' '), ticket, 10)
 	b = append(append(b, ' '), n.mode()...)
 	b = append(append(b, ' '), n.Channel...)
-	if r.Servers > 0 {
+	if r.Servers.Count > 0 {
 		keys := append(r.Keys.all[:], TermKey(r.Keys.prefix), r.tombstoneKey())
-		return acquireTerm.call(&r.Keys, keys, r.ID, r.TTL.Milliseconds(), r.Meta, string(b), minUptime.Milliseconds(), r.HandedOver, r.Servers)
+		return acquireTerm.call(&r.Keys, keys, r.ID, r.TTL.Milliseconds(), r.Meta, string(b), minUptime.Milliseconds(), r.HandedOver,
+			r.Servers.Count, r.Servers.Assumed)
 	}
 	script := acquire
 	if minUptime > 0 {
@@ -152,7 +153,7 @@ const tombstoneLifetime = 3 * time.Minute
 // needsTombstone reports whether an acquisition of r may reach Redis after r has ended. An acquisition
 // that waits for replicas does not share its connection with the withdrawal, so nothing keeps the two in
 // order.
-func (r *Request) needsTombstone() bool { return r.Unanswered && r.Servers > 0 }
+func (r *Request) needsTombstone() bool { return r.Unanswered && r.Servers.Count > 0 }
 
 func (r *Request) tombstoneKey() string { return r.Keys.prefix + "withdrawn:" + r.ID }
 
@@ -161,15 +162,24 @@ func (r *Request) tombstoneKey() string { return r.Keys.prefix + "withdrawn:" + 
 // keys are missing. See DecodeOutcome.
 func (r *Request) Renew(value string) Call {
 	if r.Limit == Exclusive {
-		return renew.call(&r.Keys, r.Keys.all[:1], r.ID, r.TTL.Milliseconds())
+		return r.extend(renew, r.Keys.all[:1], r.ID, r.TTL.Milliseconds())
 	}
-	return renewShared.call(&r.Keys, r.Keys.all[4:], value, r.TTL.Milliseconds())
+	return r.extend(renewShared, r.Keys.all[4:], value, r.TTL.Milliseconds())
 }
 
 // Keep returns the call that renews an exclusive hold, so that it lasts until atLeast after
 // its grant even if nothing more is sent. See DecodeOutcome.
 func (r *Request) Keep(atLeast time.Duration) Call {
-	return keep.call(&r.Keys, r.Keys.all[:1], r.ID, r.TTL.Milliseconds(), atLeast.Milliseconds())
+	return r.extend(keep, r.Keys.all[:1], r.ID, r.TTL.Milliseconds(), atLeast.Milliseconds())
+}
+
+// extend returns the call of e, with its guard if r needs that.
+func (r *Request) extend(e extension, keys []any, args ...any) Call {
+	if !r.Servers.Assumed {
+		return e.plain.call(&r.Keys, keys, args...)
+	}
+	keys = append(slices.Clip(keys), TermKey(r.Keys.prefix))
+	return e.guarded.call(&r.Keys, keys, append(args, r.Servers.Count)...)
 }
 
 // MaxHeartbeatWaiters is the maximum number of waiters in one Heartbeat: a script's arguments are
@@ -242,13 +252,8 @@ func (k *Keys) publisher(sharded bool) (command, channelPrefix string) {
 }
 
 // MissingRights returns the call that lists the commands which the user may not run on the lock k.
-// majority includes those of Request.Servers.
-func (k *Keys) MissingRights(channel string, majority bool) Call {
-	scope := "plain"
-	if majority {
-		scope = "majority"
-	}
-	c := rights.call(k, k.all[:1], channel, scope)
+func (k *Keys) MissingRights(channel string, servers Servers) Call {
+	c := rights.call(k, k.all[:1], channel, servers.Count)
 	c.ReadOnly = true
 	return c
 }

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -24,6 +25,8 @@ type Answer struct {
 	// FullSyncs is set in a grant with Request.Servers. It is the server's count of full syncs up to
 	// which the term has been reviewed, or one of the constants below.
 	FullSyncs int64
+	// TermBegan is also set in such a grant, and is as Term.Began.
+	TermBegan int64
 }
 
 // Special values of Answer.FullSyncs.
@@ -53,21 +56,23 @@ func unexpectedReply(source string, reply any) error {
 }
 
 // DecodeAnswer parses the reply to Acquire. The error may be a *MinUptimeError or a *LimitError, and with
-// Request.Servers a *YoungTermError, an *UnrecordedTermError or a *NoIDError.
+// Request.Servers a *YoungTermError, an *UnrecordedTermError, a *NoIDError or an *OutnumberedError.
 func DecodeAnswer(reply any) (Answer, error) {
 	s, _ := reply.(string)
 	switch kind, rest, _ := strings.Cut(s, " "); kind {
-	case "1": // granted: "fence since", or "fence since syncs"
+	case "1": // granted: "fence since", or "fence since syncs began"
 		fence, rest, _ := strings.Cut(rest, " ")
-		since, syncs, hasSyncs := strings.Cut(rest, " ")
-		if !hasSyncs {
-			syncs = "0"
+		since, term, hasTerm := strings.Cut(rest, " ")
+		if !hasTerm {
+			term = "0 0"
 		}
+		syncs, began, _ := strings.Cut(term, " ")
 		f, err1 := strconv.ParseUint(fence, 10, 64)
 		ms, err2 := strconv.ParseInt(since, 10, 64)
 		fullSyncs, err3 := strconv.ParseInt(syncs, 10, 64)
-		if err1 == nil && err2 == nil && err3 == nil && f > 0 {
-			return Answer{Held: true, Fence: f, Since: ms, FullSyncs: fullSyncs}, nil
+		termBegan, err4 := strconv.ParseInt(began, 10, 64)
+		if err1 == nil && err2 == nil && err3 == nil && err4 == nil && f > 0 {
+			return Answer{Held: true, Fence: f, Since: ms, FullSyncs: fullSyncs, TermBegan: termBegan}, nil
 		}
 	case "0": // not granted: "position pttl ticket fence holder"
 		f := strings.SplitN(rest, " ", 5)
@@ -92,13 +97,18 @@ func DecodeAnswer(reply any) (Answer, error) {
 			return Answer{}, &MinUptimeError{millis(up), millis(least)}
 		}
 	case "paused":
+		var left, evicted int64
+		if _, err := fmt.Sscan(rest, &left, &evicted); err == nil {
+			return Answer{}, &YoungTermError{Left: millis(left), Evicts: evicted > 0}
+		}
+	case "settling":
 		if left, err := strconv.ParseInt(rest, 10, 64); err == nil {
-			return Answer{}, &YoungTermError{millis(left)}
+			return Answer{}, &YoungTermError{Left: millis(left), IsFirst: true}
 		}
 	case "unrecorded":
 		return Answer{}, &UnrecordedTermError{rest}
-	case "noid":
-		if err := decodeNoID(s); err != nil {
+	default:
+		if err := decodeRefusal(s); err != nil {
 			return Answer{}, err
 		}
 	}
@@ -139,12 +149,13 @@ const (
 	OutcomeOtherHolder Outcome = -1 // another request holds the lock
 )
 
-// DecodeOutcome parses an Outcome.
+// DecodeOutcome parses an Outcome. The error may be an *OutnumberedError.
 func DecodeOutcome(reply any) (Outcome, error) {
 	if n, ok := reply.(int64); ok && n >= -1 && n <= 1 {
 		return Outcome(n), nil
 	}
-	return 0, unexpectedReply("a release or renewal", reply)
+	s, _ := reply.(string)
+	return 0, cmp.Or(decodeRefusal(s), unexpectedReply("a release or renewal", reply))
 }
 
 // A Hold is a Value and the time until it expires.

@@ -3,7 +3,7 @@
 -- the keys.
 --
 -- KEYS  1 a lock
--- ARGV  1 a channel   2 "majority" to include the commands that only Config.MajorityOf needs
+-- ARGV  1 a channel   2 the number of servers, or 0 with Config.AllowTwoHolders
 -- Returns their names, separated by spaces.
 local ok, may_run = pcall(function() return redis.acl_check_cmd end)
 if not ok or not may_run then return '' end
@@ -15,10 +15,9 @@ local commands = {
   {'ZPOPMIN', key}, {'ZCARD', key}, {'ZREMRANGEBYSCORE', key, 0, 0},
   {'HGET', key, ''}, {'HSET', key, '', ''}, {'HDEL', key, ''}, {'HMGET', key, ''},
 }
-if ARGV[2] == 'majority' then
-  table.insert(commands, {'INFO'})
-  table.insert(commands, {'WAIT', 0, 0})
-end
+local servers = tonumber(ARGV[2])
+if servers > 0 then table.insert(commands, {'INFO'}) end
+if servers > 1 then table.insert(commands, {'WAIT', 0, 0}) end
 local denied = {}
 for _, command in ipairs(commands) do
   local known, allowed = pcall(may_run, unpack(command))

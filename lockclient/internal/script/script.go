@@ -10,7 +10,7 @@
 //	PREFIX{NAME}:w   the waiters: until when they are valid, and how to send them messages
 //	PREFIX{NAME}:h   the shared holds, sorted by their expiry
 //
-// README.md describes the keys that exist only under Config.MajorityOf of lockclient.
+// README.md describes the keys of the term, which keep locks exclusive when Redis fails.
 //
 // An ID identifies one attempt of one client, so a script may be sent again: a lost answer, a
 // broken connection or a flushed script cache leaves nothing behind and acquires nothing twice.
@@ -37,11 +37,11 @@ var (
 	importTerm   = load("importterm.lua")
 	release      = load("release.lua")
 	leave        = load("leave.lua")
-	renew        = load("renew.lua")
-	renewShared  = load("renewshared.lua")
-	resume       = load("resume.lua")
-	resumeShared = load("resumeshared.lua")
-	keep         = load("keep.lua")
+	renew        = loadExtension("renew.lua")
+	renewShared  = loadExtension("renewshared.lua")
+	resume       = loadExtension("resume.lua")
+	resumeShared = loadExtension("resumeshared.lua")
+	keep         = loadExtension("keep.lua")
 	beat         = load("beat.lua")
 	inspect      = load("inspect.lua")
 	force        = load("force.lua")
@@ -54,8 +54,17 @@ type program struct {
 	hash   any // a string
 }
 
-func load(file string) program {
-	source := expand(file)
+// An extension is a script that extends a hold, without and with guard.lua before it.
+type extension struct{ plain, guarded program }
+
+func loadExtension(file string) extension { return extension{load(file), load("guard.lua", file)} }
+
+// load returns the script that consists of files.
+func load(files ...string) program {
+	var source string
+	for _, file := range files {
+		source += expand(file)
+	}
 	sum := sha1.Sum([]byte(source))
 	return program{source, hex.EncodeToString(sum[:])}
 }

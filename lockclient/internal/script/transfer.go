@@ -18,6 +18,7 @@ type ExportedTerm struct {
 	Servers   int    // as in the record
 	AgeMS     int64
 	FullSyncs int64
+	Evicted   int64 // the primary's count of evicted keys
 }
 
 // ErrUnreviewed is the reply to Transfer.Export if the term needs a record or a review.
@@ -29,19 +30,19 @@ func (t Transfer) call(p program, args ...any) Call {
 }
 
 // Export returns the call for the old primary. See DecodeExportedTerm.
-func (t Transfer) Export(servers int) Call { return t.call(exportTerm, servers) }
+func (t Transfer) Export(s Servers) Call { return t.call(exportTerm, s.Count, s.Assumed) }
 
 // DecodeExportedTerm parses the reply to Transfer.Export.
 func DecodeExportedTerm(reply any) (ExportedTerm, error) {
 	s, _ := reply.(string)
-	if err := decodeNoID(s); err != nil {
+	if err := decodeRefusal(s); err != nil {
 		return ExportedTerm{}, err
 	}
 	if s == "unreviewed" {
 		return ExportedTerm{}, ErrUnreviewed
 	}
 	var t ExportedTerm
-	if _, err := fmt.Sscan(s, &t.ID, &t.Servers, &t.AgeMS, &t.FullSyncs); err != nil {
+	if _, err := fmt.Sscan(s, &t.ID, &t.Servers, &t.AgeMS, &t.FullSyncs, &t.Evicted); err != nil {
 		return ExportedTerm{}, unexpectedReply("exportterm.lua", reply)
 	}
 	return t, nil
@@ -62,7 +63,7 @@ func DecodeImport(reply any) (done bool, err error) {
 	case "unmarked":
 		return false, errors.New("it has lost its data, or the switch has taken over a minute")
 	}
-	if err := decodeNoID(s); err != nil {
+	if err := decodeRefusal(s); err != nil {
 		return false, err
 	}
 	return false, unexpectedReply("importterm.lua", reply)

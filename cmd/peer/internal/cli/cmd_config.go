@@ -45,7 +45,10 @@ It warns on standard error about valid but suspicious settings, such as ${VAR} i
 a file in conf.d that is not read. It also warns if the permissions of the agent's user or
 the systemd sandbox in peer.service would block access to a path or port. Warnings cause a
 failure only with --strict, and the permissions of a configuration file outside /etc/peer
-never do, because it may be a temporary copy.`,
+never do, because it may be a temporary copy.
+
+It also warns if the agent would refuse locks because they could not be kept exclusive. To
+find that out, it reads from Redis, but only if this host's agent already uses that Redis.`,
 				Examples: `
 					peer config validate --strict --config /etc/peer/peer.yaml`,
 				ExitCodes: []int{exit.Config},
@@ -110,6 +113,9 @@ func runConfigValidate(inv *invocation) error {
 		return err
 	}
 	warnings := append(effective.Config.Warnings(), unitProblems(inv, effective)...)
+	if refusal := refusalAfterRestart(inv, effective.Config.Redis); refusal != nil {
+		warnings = append(warnings, "the agent would refuse locks: "+refusal.Error())
+	}
 	inv.Warn(warnings)
 	report := "the settings are valid\n"
 	if len(warnings) > len(problemsOfCopy(inv, effective)) && inv.Bool("strict") {

@@ -49,8 +49,8 @@ the settings, ports, files and Redis that an agent would use. It also checks whe
 permissions of the agent's user or the systemd sandbox in peer.service would block access to
 them.
 
-With -o json it prints the body of GET /v1/doctor, unchanged. -o name prints the codes
-of the problems.`,
+With -o json it prints the diagnosis in the format of GET /v1/doctor. -o name prints the
+codes of the problems.`,
 		Examples: `
 			# is anything wrong? (for scripts: exit code 2 means yes)
 			peer doctor
@@ -119,7 +119,31 @@ func diagnose(inv *invocation, name string) ([]byte, api.Diagnosis, error) {
 	if err := json.Unmarshal(body, &d); err != nil {
 		return nil, d, fmt.Errorf("read the agent's response: %w", err)
 	}
-	return body, d, nil
+	finding, found := findingAfterRestart(inv, d)
+	if !found {
+		return body, d, nil
+	}
+	d.Findings = append(d.Findings, finding)
+	body, err = json.Marshal(d)
+	return append(body, '\n'), d, err
+}
+
+// findingAfterRestart returns a finding if a restart of the agent would stop locks, for a reason that the
+// agent's diagnosis d lacks.
+func findingAfterRestart(inv *invocation, d api.Diagnosis) (api.Finding, bool) {
+	settings, err := agent.ReadConfigFor(inv.locator.Sources(), "redis")
+	if err != nil || d.Redis == nil {
+		return api.Finding{}, false
+	}
+	refusal := refusalAfterRestart(inv, settings.Redis)
+	if refusal == nil {
+		return api.Finding{}, false
+	}
+	finding := api.Finding{
+		About: []string{"redis"}, Code: warning.ForRedis(string(refusal.Cause)), Fix: refusal.Fix,
+		Text: fmt.Sprintf("after a restart, the agent would refuse locks at %s: %v", refusal.Addr, refusal.Err),
+	}
+	return finding, !slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Code == finding.Code })
 }
 
 // pingAgent checks that an agent answers within healthTimeout.

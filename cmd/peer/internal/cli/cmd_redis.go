@@ -61,11 +61,11 @@ func redisSetupCommand() *cmdline.Command {
 		Synopsis: "[--adopt] " + redisSynopsis,
 		Summary:  "make this host's Redis and Sentinel match the settings",
 		Description: `
-Makes this host's Redis and Sentinel, as the packages installed them, match redis.url,
-redis.majority_of and the password files. Redis gets the password, saves every write to disk,
-and joins the primary. If every Sentinel responds and none knows a primary, the first host
-in the URL becomes the primary, unless it already replicates another. On a host that the URL
-does not list, nothing changes.
+Makes this host's Redis and Sentinel, as the packages installed them, match redis.url
+and the password files. Redis gets the password, saves every write to disk, and joins the
+primary. If every Sentinel responds and none knows a primary, the first host in the URL
+becomes the primary, unless it already replicates another. On a host that the URL does not
+list, nothing changes.
 
 The command does not set up TLS or ACL users, and needs Redis 6.2 or later on port 6379.`,
 		Examples: `
@@ -91,8 +91,8 @@ func redisSwitchCommand() *cmdline.Command {
 		Description: `
 Makes sure that this host does not run the primary. If it does, the command waits until the
 replicas have caught up, and pauses all writes for a second or two while Sentinel promotes
-one. It fails if the new primary lacks a write. It also spares new locks the pause of
-redis.majority_of, or warns why it could not.
+one. It fails if the new primary lacks a write. It also spares new locks the pause that
+follows a failover, or warns why it could not.
 
 On any host, the command warns if locks would stop without that host. With --until-safe, it
 first waits until they would not, and exits with status 75 if --wait runs out.

@@ -241,8 +241,8 @@ func drawRedisStatus(t *output.Table, l api.StatusLocks, v api.Verdict) {
 		return
 	}
 	held := "; " + describe.HostLocks(l)
-	if b.MajorityOf > 0 {
-		held = fmt.Sprintf("; needs a majority of %d servers%s", b.MajorityOf, held)
+	if b.Servers > 1 {
+		held = fmt.Sprintf("; needs a majority of %d servers%s", b.Servers, held)
 	}
 	switch state {
 	case lockinfo.RedisPaused: // the verdict says for how long

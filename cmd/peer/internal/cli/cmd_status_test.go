@@ -14,7 +14,7 @@ import (
 
 func TestStatusDoesNotCallAPausedRedisDown(t *testing.T) {
 	var s api.Status
-	s.Locks.Backend = api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", MajorityOf: 3, PausedMS: 9000}
+	s.Locks.Backend = api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", Servers: 3, PausedMS: 9000}
 	s.Elections.Known = 1
 	s.Expected.Unknown = &api.Unknown{}
 	var table output.Table

@@ -38,15 +38,18 @@ func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config))
 		return keyspace
 	}
 	cfg := settings.Redis.Client()
+	veto := &agentVeto{keyspace: cfg.Keyspace(), ask: func(ctx context.Context) api.Status { return l.hostStatus(ctx, AgentStatusTimeout) }}
+	cfg.Veto = veto.reason
 	explicitKeyspace := l.HasExplicitKeyspace()
 	passwordRemoved := l.Environ.Get(environ.PasswordRemovedVar) != "" && l.Flags["redis"] == nil
 	if passwordRemoved || !explicitKeyspace {
-		agentKeyspace, agentName := l.AgentKeyspace(ctx, AgentStatusTimeout)
+		status := veto.agentStatus(ctx)
+		agentKeyspace := status.Locks.Backend.Keyspace
 		same := agentKeyspace == cfg.Keyspace()
 		agentHasPassword := passwordRemoved && same
 		// A different keyspace shows an edited configuration file only if this is the file's own
 		// agent. Other agents may run on this host, so the name must match too.
-		configChanged := !explicitKeyspace && !same && agentName == nameOrHostname(settings.Name)
+		configChanged := !explicitKeyspace && !same && status.Node.Name == nameOrHostname(settings.Name)
 		useAgent := agentHasPassword || configChanged
 		if agentKeyspace != "" && useAgent {
 			return nil, nil
@@ -119,18 +122,24 @@ const (
 // AgentKeyspace returns the lock keyspace and the name of this host's agent, or two empty strings if
 // the agent does not answer. The keyspace differs from the configuration file if the file was edited
 // after the agent started; until the agent restarts, all commands on this host must use the agent's
-// keyspace. Any local user can listen at a TCP port, so TCP is used only if the user has chosen the
-// agent explicitly.
+// keyspace.
 func (l *Locator) AgentKeyspace(ctx context.Context, timeout time.Duration) (keyspace, name string) {
+	s := l.hostStatus(ctx, timeout)
+	return s.Locks.Backend.Keyspace, s.Node.Name
+}
+
+// hostStatus returns the status of this host's agent, or the zero value if it does not answer. Any local
+// user can listen at a TCP port, so TCP is used only if the user has chosen the agent explicitly.
+func (l *Locator) hostStatus(ctx context.Context, timeout time.Duration) api.Status {
 	opts := []api.Option{api.WithTimeout(timeout)}
 	if !l.HasExplicitAgent() {
 		opts = append(opts, api.WithDialer(dialUnixOnly))
 	}
 	s, err := l.agentStatus(ctx, opts...)
 	if err != nil {
-		return "", ""
+		return api.Status{}
 	}
-	return s.Locks.Backend.Keyspace, s.Node.Name
+	return s
 }
 
 func (l *Locator) agentStatus(ctx context.Context, opts ...api.Option) (api.Status, error) {

@@ -111,7 +111,7 @@ func (c *fakeCluster) answerScript(addr, key string, args []string) string {
 		return "-NOPERM this user has no permissions to run the 'eval' command\r\n"
 	case addr == addrA:
 		c.record([]string{"export", key})
-		return bulk("old 3 60000 0")
+		return bulk("old 3 60000 0 0")
 	}
 	c.record(append([]string{"import"}, args...))
 	return bulk("imported")

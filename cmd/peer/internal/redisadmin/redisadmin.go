@@ -51,7 +51,7 @@ type Admin struct {
 // A goal is what the settings and the flags ask for.
 type goal struct {
 	name                       string // under which the Sentinels monitor the primary
-	servers                    int    // redis.majority_of
+	servers                    int    // lockclient.Config.Servers
 	waitReplicas               int    // redis.wait_replicas
 	password, sentinelPassword string
 	usesTLS, usesUsers         bool
@@ -76,7 +76,7 @@ func New(cfg Config) (*Admin, error) {
 		files.AddTo(opt.TLSConfig)
 	}
 	return &Admin{cfg: cfg, opt: opt, want: goal{
-		name: opt.MasterName, servers: cfg.Locks.MajorityOf, waitReplicas: cfg.Locks.WaitReplicas,
+		name: opt.MasterName, servers: cfg.Locks.Servers(), waitReplicas: cfg.Locks.WaitReplicas,
 		password: *cmp.Or(files.Password, &opt.Password), sentinelPassword: *cmp.Or(files.SentinelPassword, &opt.SentinelPassword),
 		usesTLS:   opt.TLSConfig != nil,
 		usesUsers: redisconn.HasACLUsers(opt),

@@ -89,8 +89,8 @@ func (s *setup) checkSettings() error {
 		return unsupported("this command does not set up ACL users" + byHand)
 	case len(s.hosts) < 3:
 		return unsupported("a failover needs three hosts: list at least that many in redis.url")
-	case want.servers != len(s.hosts):
-		return unsupported(fmt.Sprintf("redis.url lists %d hosts, but redis.majority_of is %d: make them agree on every host", len(s.hosts), want.servers))
+	case want.servers > 0 && want.servers != len(s.hosts):
+		return unsupported(fmt.Sprintf("redis.url lists %d hosts, but locks count %d servers: set redis.majority_of to %[1]d on every host", len(s.hosts), want.servers))
 	}
 	return cmp.Or(checkPassword("redis.password_file", s.want.password), checkPassword("redis.sentinel_password_file", s.want.sentinelPassword))
 }

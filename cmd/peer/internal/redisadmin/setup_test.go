@@ -101,7 +101,7 @@ func TestSetupPlan(t *testing.T) {
 
 		"TLS":                    {freshSite("a"), func(s *site) { s.want.usesTLS = true }, refused("exit 78: this command does not set up TLS")},
 		"an ACL user":            {freshSite("a"), func(s *site) { s.want.usesUsers = true }, refused("exit 78: this command does not set up ACL users")},
-		"another number":         {freshSite("a"), func(s *site) { s.want.servers = 5 }, refused("exit 78: redis.url lists 3 hosts, but redis.majority_of is 5")},
+		"another number":         {freshSite("a"), func(s *site) { s.want.servers = 5 }, refused("exit 78: redis.url lists 3 hosts, but locks count 5 servers")},
 		"no password":            {freshSite("a"), func(s *site) { s.want.sentinelPassword = "" }, refused("exit 78: redis.sentinel_password_file is missing")},
 		"a password with quotes": {freshSite("a"), func(s *site) { s.want.password = `a"b` }, refused("exit 78: the password in redis.password_file")},
 		"a cache":                {freshSite("a"), func(s *site) { s.server["a"].config["maxmemory-policy"] = "allkeys-lru" }, refused("exit 77: redis-a evicts")},

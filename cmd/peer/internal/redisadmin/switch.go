@@ -168,7 +168,7 @@ func (p *plan) startSwitch(r report, primary node) error {
 	return nil
 }
 
-// failoverInterval is the time between two failovers that the guarantee of redis.majority_of requires.
+// failoverInterval is the time between two failovers that exclusive locks require.
 const failoverInterval = 10 * time.Second
 
 // checkLastFailover returns a waitError until the last failover is failoverInterval old. sentinels all name

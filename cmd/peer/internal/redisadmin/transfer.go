@@ -29,7 +29,7 @@ func describePause(reason error) string {
 	return "new locks may be paused for their time to live: " + reason.Error()
 }
 
-// A transfer is one attempt to pass the term of redis.majority_of to the new primary. Only its last step
+// A transfer is one attempt to pass the term of the locks to the new primary. Only its last step
 // changes the term, so the usual pause applies if it ends at any earlier point.
 type transfer struct {
 	*Admin

@@ -43,6 +43,8 @@ func (e evidence) judge() (wait time.Duration, err error) {
 		return 0, waitf("%s does not respond (%v)", old.label, old.err)
 	case old.number("sync_full") != e.term.FullSyncs: // check 1
 		return 0, fmt.Errorf("a replica has needed a full sync from %s during the switch", old.label)
+	case old.number("evicted_keys") != e.term.Evicted:
+		return 0, fmt.Errorf("%s has evicted keys during the switch", old.label)
 	case !e.hasComeStraight(e.successor): // check 2
 		return 0, fmt.Errorf("%s has restarted, or has followed another primary", successor.label)
 	case !e.hasComeStraight(e.old):

@@ -1,0 +1,44 @@
+package locate
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+)
+
+// vetoMaxAge is how long the agent's verdict is reused. The agent itself renews it about as often.
+const vetoMaxAge = 2 * time.Second
+
+// An agentVeto applies the agent's refusal of locks to a command that uses the same Redis directly. Only the
+// agent can see that other hosts use another one.
+type agentVeto struct {
+	keyspace string // of the command
+	ask      func(context.Context) api.Status
+
+	mu      sync.Mutex
+	status  api.Status
+	askedAt time.Time
+}
+
+// agentStatus returns a recent status of this host's agent, or the zero value if there is none.
+func (v *agentVeto) agentStatus(ctx context.Context) api.Status {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if time.Since(v.askedAt) > vetoMaxAge {
+		v.status = v.ask(ctx)
+		v.askedAt = time.Now()
+	}
+	return v.status
+}
+
+// reason is a lockclient.Config.Veto.
+func (v *agentVeto) reason() error {
+	backend := v.agentStatus(context.Background()).Locks.Backend
+	if backend.Keyspace != v.keyspace || backend.Differs == "" {
+		return nil
+	}
+	return errors.New(backend.Differs)
+}
