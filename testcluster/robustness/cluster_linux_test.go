@@ -26,17 +26,18 @@ const leaderPort, shardPort = 5432, 9000
 // A cluster is three hosts that run Redis, Sentinel, an agent and the work.
 type cluster struct {
 	*recorder
-	lan   *redishosts.Cluster
-	hosts []*host
-	ctx   context.Context
-	tasks sync.WaitGroup
+	lan    *redishosts.Cluster
+	hosts  []*host
+	isLone bool
+	ctx    context.Context
+	tasks  sync.WaitGroup
 }
 
 // startCluster returns once the work is running. r decides which of it goes through the agents.
 func startCluster(t *testing.T, plan Plan, r *rand.Rand) *cluster {
 	lan := redishosts.New(t)
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &cluster{recorder: newRecorder(t), lan: lan, ctx: ctx}
+	c := &cluster{recorder: newRecorder(t), lan: lan, isLone: plan.Lone, ctx: ctx}
 	witness := filepath.Join(t.TempDir(), "witness")
 	t.Cleanup(func() {
 		cancel()
@@ -51,7 +52,11 @@ func startCluster(t *testing.T, plan Plan, r *rand.Rand) *cluster {
 	for _, h := range lan.Hosts {
 		c.hosts = append(c.hosts, &host{Host: h, recorder: c.recorder, ctx: ctx, tasks: &c.tasks, disabled: map[string]int{}})
 	}
-	c.startRedis(plan)
+	if plan.Lone {
+		c.startLoneRedis()
+	} else {
+		c.startRedis(plan)
+	}
 	for _, h := range c.hosts {
 		c.startAgent(h, plan)
 		c.startWork(h, witness, plan, r)
@@ -87,13 +92,22 @@ func (c *cluster) startRedis(plan Plan) {
 	}
 }
 
+func (c *cluster) startLoneRedis() {
+	server := c.hosts[0]
+	for _, h := range c.hosts {
+		h.Install(redishosts.Password, "bind * -::*", "requirepass "+redishosts.Password, "save 5 1")
+		h.Write("peer.yaml", fmt.Sprintf("redis:\n  url: redis://%s\n  password_file: %s\n", server.IP, h.Path("redis.key")))
+	}
+	server.supervise(unit{name: "redis", args: append(server.ServerArgs(redishosts.Redis), "--logfile", "")}, every(100*time.Millisecond))
+}
+
 func (c *cluster) startAgent(h *host, plan Plan) {
 	settings, err := os.ReadFile(h.Path("peer.yaml"))
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	if plan.NoMajority {
-		settings = regexp.MustCompile(`.*majority_of.*\n`).ReplaceAll(settings, nil)
+	if plan.TwoHolders {
+		settings = append(settings, "  allow_two_holders: true\n"...)
 	}
 	var seeds []string
 	for _, other := range c.hosts {
@@ -135,6 +149,9 @@ func (c *cluster) startWork(h *host, witness string, plan Plan, r *rand.Rand) {
 	h.supervise(unit{
 		name: Python, args: []string{"python3", "-B", "testdata/holder.py", c.dir, h.Name, fmt.Sprint(TTL.Seconds())},
 		env: []string{viaAgent, "PYTHONPATH=../../agent/api/python"},
+	}, every(time.Second))
+	h.supervise(unit{
+		name: Node, args: []string{"node", "testdata/holder.cjs", c.dir, h.Name, fmt.Sprint(TTL.Milliseconds())}, env: []string{viaAgent},
 	}, every(time.Second))
 }
 
@@ -180,6 +197,12 @@ func (c *cluster) addInfo(s *Sample, host, info string) {
 		server := Server{IsPrimary: strings.Contains(info, "role:master"), ID: id[1]}
 		for _, replica := range healthyReplica.FindAllStringSubmatch(info, -1) {
 			server.Replicas = append(server.Replicas, hostAt(replica[1]))
+		}
+		if c.isLone { // it needs neither a replica nor a Sentinel
+			server.Replicas = []string{host}
+			for _, client := range Hosts {
+				s.Named[client] = host
+			}
 		}
 		s.Servers[host] = server
 	}

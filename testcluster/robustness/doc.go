@@ -1,5 +1,5 @@
-// Package robustness throws overlapping faults at the cluster of the manual's first page, and checks
-// that its locks stay exclusive and that its work keeps running.
+// Package robustness throws overlapping faults at the cluster of the manual's first page, or at the same
+// hosts with one Redis. It checks that the locks stay exclusive and that the work keeps running.
 //
 // The package itself does no I/O. A [Plan] lists the faults, a [History] records what happened, and
 // [Check] returns the promises that the history breaks. Its Linux tests run plans on three network
@@ -30,6 +30,7 @@ const (
 	Polled    = "polled"
 	Semaphore = "semaphore"
 	Python    = "python"
+	Node      = "node"
 	Job       = "job"
 	Private   = "private" // the lock private/HOST, which only that host asks for, through its agent
 )

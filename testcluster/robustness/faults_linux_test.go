@@ -83,6 +83,14 @@ func (c *cluster) begin(f Fault, h *host) (undo func()) {
 		return enable
 	case Stuck:
 		return c.blockSnapshots(h)
+	case Flush:
+		reply, err := h.Do(redishosts.Redis, "FLUSHALL")
+		c.logf(h.Name+"/flush", "%v %v", reply, err)
+	case Evict:
+		for _, setting := range [][2]string{{"maxmemory-policy", f.What}, {"maxmemory", "1"}, {"maxmemory", "0"}, {"maxmemory-policy", "noeviction"}} {
+			reply, err := h.Do(redishosts.Redis, "CONFIG", "SET", setting[0], setting[1])
+			c.logf(h.Name+"/evict", "%v: %v %v", setting, reply, err)
+		}
 	case Failover:
 		reply, err := h.Do(redishosts.Sentinel, "SENTINEL", "FAILOVER", redishosts.Name)
 		c.logf(h.Name+"/failover", "%v %v", reply, err)

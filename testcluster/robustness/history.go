@@ -49,7 +49,7 @@ type Sample struct {
 type Server struct {
 	IsPrimary bool
 	ID        string   // the replication ID
-	Replicas  []string // the hosts of the replicas that are online and keep up
+	Replicas  []string // the hosts of the replicas that are online and keep up; a lone server lists itself
 }
 
 // A Violation is a promise that a history breaks.

@@ -90,7 +90,7 @@ func TestCheckFindsRepeatedAndSkippedJobs(t *testing.T) {
 
 func TestCheckFindsAStallOnlyWhileLocksCouldBeGranted(t *testing.T) {
 	var others []Hold
-	for _, lock := range []string{Queued, Polled, Semaphore, Python} {
+	for _, lock := range []string{Queued, Polled, Semaphore, Python, Node} {
 		others = append(others, hold(lock, "a", 0, 60, 1))
 	}
 	steady := samples("a", 0, 60)

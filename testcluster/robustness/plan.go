@@ -20,6 +20,8 @@ const (
 	Freeze   Kind = "freeze"   // SIGSTOP for a unit, and later SIGCONT
 	Wipe     Kind = "wipe"     // Redis dies and loses its disk
 	Stuck    Kind = "stuck"    // Redis restarts, and can never finish a sync
+	Flush    Kind = "flush"    // FLUSHALL
+	Evict    Kind = "evict"    // Redis evicts all keys that this maxmemory-policy allows
 	Failover Kind = "failover" // SENTINEL FAILOVER
 	Switch   Kind = "switch"   // peer redis switch; with "KILL" or "INT", it gets that signal when the fault ends
 	Backup   Kind = "backup"   // "bgsave", or "rdb" for redis-cli --rdb
@@ -38,7 +40,7 @@ var choices = func() map[Kind][]string {
 	ports := []string{"all", "all", "all", "6379", "6379", "26379", "7946"}
 	return map[Kind][]string{
 		Power: none, Kill: units, Stop: units, Freeze: units, Wipe: none, Stuck: none, Failover: none,
-		Switch: {"-", "-", "KILL", "INT"},
+		Switch: {"-", "-", "KILL", "INT"}, Flush: none, Evict: {"volatile-lru", "allkeys-lru"},
 		Backup: {"bgsave", "rdb"}, Cut: ports, Deaf: ports, Mute: ports, Bridge: ports, Lossy: {"10", "30", "60"}, MTU: {"350"},
 	}
 }()
@@ -66,7 +68,8 @@ func (f Fault) end() time.Duration { return f.At + f.Lasts }
 // A Plan is a set-up and its faults. Its text is a list of words: the options and the faults.
 type Plan struct {
 	DiskSync   bool // "disk-sync": Redis syncs through a file, as Redis 6 does by default
-	NoMajority bool // "no-majority": redis.majority_of is not set
+	Lone       bool // "lone": only the first host runs Redis, which saves a snapshot every five seconds
+	TwoHolders bool // "two-holders": redis.allow_two_holders is set
 	AgentOnly  bool // "agent-only": all work goes through the agents; otherwise the seed decides
 	Obedient   bool // "obedient": all witnesses obey SIGTERM; otherwise half of them ignore it
 	Faults     []Fault
@@ -78,7 +81,9 @@ type option struct {
 }
 
 func (p *Plan) options() []option {
-	return []option{{"disk-sync", &p.DiskSync}, {"no-majority", &p.NoMajority}, {"agent-only", &p.AgentOnly}, {"obedient", &p.Obedient}}
+	return []option{
+		{"disk-sync", &p.DiskSync}, {"lone", &p.Lone}, {"two-holders", &p.TwoHolders}, {"agent-only", &p.AgentOnly}, {"obedient", &p.Obedient},
+	}
 }
 
 func (p Plan) String() string {
@@ -131,16 +136,34 @@ func RandomPlan(r *rand.Rand, lasts time.Duration) Plan {
 	r.Shuffle(len(kinds), func(i, j int) { kinds[i], kinds[j] = kinds[j], kinds[i] })
 	kinds = kinds[:3+r.IntN(6)]
 	atOnce := pick(r, 2, 2, 3)
-	p := Plan{DiskSync: pick(r, true, false)}
+	return Plan{DiskSync: pick(r, true, false), Faults: randomFaults(r, lasts, kinds, atOnce)}
+}
+
+// RandomLonePlan is like RandomPlan for one Redis. Most of its faults make that server lose locks.
+func RandomLonePlan(r *rand.Rand, lasts time.Duration) Plan {
+	kinds := []Kind{Power, Kill, Kill, Stop, Wipe, Flush, Evict, pick(r, Freeze, Backup), pick(r, Cut, Deaf, Mute, Lossy)}
+	faults := randomFaults(r, lasts, kinds, 2)
+	for i, f := range faults {
+		isOfRedis := f.What == "redis" || f.What == "sentinel" || slices.Contains([]Kind{Wipe, Flush, Evict, Backup}, f.Kind)
+		if isOfRedis {
+			faults[i].Host = OnPrimary
+			faults[i].What = strings.Replace(f.What, "sentinel", "redis", 1)
+			faults[i].Lasts = min(f.Lasts, TTL/3) // so that leases outlast it
+		}
+	}
+	return Plan{Lone: true, Faults: faults}
+}
+
+func randomFaults(r *rand.Rand, lasts time.Duration, kinds []Kind, atOnce int) (faults []Fault) {
 	for at := between(r, 2, 10); at < lasts; at += between(r, 2, 10) {
 		f := randomFault(r, pick(r, kinds...))
 		f.At = at
 		f.Lasts = min(f.Lasts, lasts-at)
-		if len(activeDuring(p.Faults, at, at)) < atOnce {
-			p.Faults = append(p.Faults, f)
+		if len(activeDuring(faults, at, at)) < atOnce {
+			faults = append(faults, f)
 		}
 	}
-	return p
+	return faults
 }
 
 func randomFault(r *rand.Rand, kind Kind) Fault {
@@ -148,7 +171,7 @@ func randomFault(r *rand.Rand, kind Kind) Fault {
 	f.Host = pick(r, append([]string{OnPrimary, OnPrimary, OnLeader}, Hosts...)...)
 	f.Lasts = pick(r, between(r, 1, 6), between(r, 4, 15), between(r, 8, 25), between(r, 8, 50))
 	switch kind {
-	case Failover, Backup:
+	case Failover, Backup, Flush, Evict:
 		f.Lasts = 0
 	case Switch: // elsewhere it changes nothing, and it pauses the writes for about a second
 		f.Host = OnPrimary

@@ -7,13 +7,22 @@ import (
 	"time"
 )
 
+// planOfSeed gives every even seed one Redis.
+func planOfSeed(seed uint64, lasts time.Duration) Plan {
+	r := rand.New(rand.NewPCG(seed, 0))
+	if seed%2 == 0 {
+		return RandomLonePlan(r, lasts)
+	}
+	return RandomPlan(r, lasts)
+}
+
 func TestRandomPlansCanBeWrittenDownAndUseEveryKind(t *testing.T) {
 	const lasts = 150 * time.Second
 	kinds := map[Kind]bool{}
 	syncs := map[bool]bool{}
 	mostAtOnce := 0
 	for seed := range uint64(50) {
-		plan := RandomPlan(rand.New(rand.NewPCG(seed, 0)), lasts)
+		plan := planOfSeed(seed, lasts)
 		if parsed, err := ParsePlan(plan.String()); err != nil || !reflect.DeepEqual(parsed, plan) {
 			t.Fatalf("ParsePlan(%q) = %v, %v; want the same plan", plan, parsed, err)
 		}

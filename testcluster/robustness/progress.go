@@ -102,7 +102,7 @@ func (g Gap) Length() time.Duration { return g.To - g.From }
 // LongestGaps returns the longest gap of each lock for which every host keeps asking.
 func LongestGaps(h History) (gaps []Gap) {
 	stretches := Stretches(h)
-	for _, lock := range []string{Leader, Queued, Polled, Semaphore, Python} {
+	for _, lock := range []string{Leader, Queued, Polled, Semaphore, Python, Node} {
 		longest := Gap{Lock: lock}
 		holds := h.holdsOf(lock)
 		for _, s := range stretches {
@@ -123,7 +123,7 @@ func LongestGaps(h History) (gaps []Gap) {
 func checkGaps(h History) (found []Violation) {
 	for _, g := range LongestGaps(h) {
 		if g.Length() > TTL+Margin {
-			text := fmt.Sprintf("%s had no holder for %.1f s, although the primary had a healthy replica", g.Lock, g.Length().Seconds())
+			text := fmt.Sprintf("%s had no holder for %.1f s, although Redis had a healthy majority", g.Lock, g.Length().Seconds())
 			found = append(found, Violation{g.To, "stall", text})
 		}
 	}

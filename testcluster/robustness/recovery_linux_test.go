@@ -28,7 +28,7 @@ func (c *cluster) checkRecovery() History {
 	}
 	need(workBound, time.Second, func() string { return c.idleWork(healed) })
 	samples := c.snapshot().Samples // a gap no longer counts once nobody asks for the lock
-	c.stopWork(Queued, Polled, Semaphore, Private, Python)
+	c.stopWork(Queued, Polled, Semaphore, Private, Python, Node)
 	need(viewBound, 3*time.Second, c.wrongView)
 	c.stopWork(Job, Leader, Shards)
 	need(PrivateTTL+TTL, time.Second, c.heldLocks)
@@ -61,7 +61,7 @@ func (c *cluster) owners() map[string]string {
 func (c *cluster) idleWork(since time.Duration) string {
 	idle := map[string]bool{Job: true}
 	for _, host := range Hosts {
-		for _, lock := range []string{Queued, Polled, Semaphore, Python, Private + "/" + host} {
+		for _, lock := range []string{Queued, Polled, Semaphore, Python, Node, Private + "/" + host} {
 			idle[lock+" on "+host] = true
 		}
 	}

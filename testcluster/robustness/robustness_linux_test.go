@@ -38,9 +38,10 @@ func TestRandomOverlappingFaults(t *testing.T) {
 	}
 	plan := mustParse(t, text)
 	if len(plan.Faults) == 0 {
-		random := RandomPlan(rand.New(rand.NewPCG(slow.Seed(), 0)), lasts)
+		random := planOfSeed(slow.Seed(), lasts)
 		plan.Faults = random.Faults
 		plan.DiskSync = plan.DiskSync || random.DiskSync
+		plan.Lone = random.Lone
 	}
 	wantNoViolation(t, play(t, plan))
 }
@@ -49,15 +50,16 @@ func TestWrittenPlansKeepTheWorkRunning(t *testing.T) {
 	slow.Full(t)
 	for name, text := range map[string]string{
 		"a replica never finishes its sync": "disk-sync 1,35,stuck,c,-",
+		"a lone server loses its locks":     "lone 1,0,flush,a,- 12,0,evict,a,volatile-lru 23,0.5,kill,a,redis 34,0.5,wipe,a,-",
 		"switches end early":                "1,0,switch,primary,- 17,0.6,switch,primary,INT 33,0.6,switch,primary,KILL",
 		// Requests for a lock are the only long packets. One that starts with the fault is withdrawn after
 		// 2.5 s, and TCP sends it again after 3 s. The other work on b would share its connection.
 		"a withdrawal overtakes its request": `agent-only
-			0,25,stop,b,leader 0,25,stop,b,shards 0,25,stop,b,queued 0,25,stop,b,polled 0,25,stop,b,semaphore 0,25,stop,b,python
+			0,25,stop,b,leader 0,25,stop,b,shards 0,25,stop,b,queued 0,25,stop,b,polled 0,25,stop,b,semaphore 0,25,stop,b,python 0,25,stop,b,node
 			0,4.2,stop,b,private 4,2.8,mtu,b,350 14,4.2,stop,b,private 18,2.8,mtu,b,350`,
 		// The first two faults make a the leader, and the next two prevent a failover. The standbys' agents
 		// then get the handover only after Redis has frozen.
-		"Redis falls silent as it hands over": `no-majority agent-only obedient
+		"Redis falls silent as it hands over": `two-holders agent-only obedient
 			0,4,stop,b,leader 0,4,stop,c,leader 5,12,stop,b,sentinel 5,12,stop,c,sentinel
 			8.3,0.5,freeze,b,agent 8.3,0.5,freeze,c,agent 8.4,8,kill,a,leader 8.7,5,freeze,a,redis`,
 	} {
@@ -66,9 +68,9 @@ func TestWrittenPlansKeepTheWorkRunning(t *testing.T) {
 }
 
 // The primary's host is cut off, and keeps its own holders running while the others fail over.
-func TestPartitionGivesTwoHoldersWithoutMajorityOf(t *testing.T) {
+func TestPartitionGivesTwoHoldersIfThatIsAllowed(t *testing.T) {
 	slow.Full(t)
-	h := play(t, mustParse(t, "no-majority 1,25,cut,a,all"))
+	h := play(t, mustParse(t, "two-holders 1,25,cut,a,all"))
 	if found := Check(h); !slices.ContainsFunc(found, func(v Violation) bool { return v.Rule == "too many holders" }) {
 		t.Errorf("violations = %v, want too many holders", found)
 	}
