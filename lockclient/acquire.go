@@ -193,19 +193,17 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 			}
 			r.Servers = c.rules()
 		}
+		trusted := c.terms.trustedFor(r)
 		sent = lease.Now()
-		acquire := r.Acquire
-		if r.mayBeInRedis {
-			acquire = r.AcquireAgain
-		}
-		reply := c.runConfirmed(ctx, acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), c.servers.forGrant(r.TTL))
-		r.mayBeInRedis = r.mayBeInRedis || reply.MayHaveRun
-		r.Unanswered = r.Unanswered || reply.MayHaveRun
+		reply := c.runAcquire(ctx, r, trusted)
 		if reply.Err != nil {
 			return a, sent, reply.Err
 		}
 		a, err = script.DecodeAnswer(reply.Value)
-		if c.detectMiniredis(err) {
+		if trusted != nil && c.terms.hasEnded(trusted, reply, a, err) {
+			r.mayBeInRedis = r.mayBeInRedis || a.Held
+			a = script.Answer{}
+			attempt = 0
 			continue
 		}
 		if young, ok := errors.AsType[*script.YoungTermError](err); ok && young.IsFirst {
@@ -228,7 +226,7 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		r.mayBeInRedis = r.mayBeInRedis || err != nil || a.Held || r.Claim > 0
 		r.ticket = cmp.Or(a.Ticket, r.ticket)
 		sent = sent.Add(reply.Delay)
-		if c.servers > 0 {
+		if c.servers > 0 && trusted == nil {
 			err = c.applyMajority(ctx, r, reply, a, err)
 			r.refusedGrant = r.refusedGrant || a.Held && err != nil
 		}
@@ -245,6 +243,24 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 			return a, sent, err
 		}
 	}
+}
+
+// runAcquire sends one acquisition of r, under the trusted term unless that is nil.
+func (c *Client) runAcquire(ctx context.Context, r *request, trusted *trustedTerm) backend.Result {
+	confirm := c.servers.forGrant(r.TTL)
+	r.Trusted = nil
+	if trusted != nil {
+		r.Trusted = &trusted.ref
+		confirm.Identify = true
+	}
+	acquire := r.Acquire
+	if r.mayBeInRedis {
+		acquire = r.AcquireAgain
+	}
+	reply := c.runConfirmed(ctx, acquire(r.ticket, c.requests.notifyTarget(r.channel), c.cfg.QuietAfterStart), confirm)
+	r.mayBeInRedis = r.mayBeInRedis || reply.MayHaveRun
+	r.Unanswered = r.Unanswered || reply.MayHaveRun
+	return reply
 }
 
 // wait blocks until the queued request r is granted its lock, ctx is done, the client closes, or an

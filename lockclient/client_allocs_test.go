@@ -7,15 +7,18 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/lockclient/internal/locktest"
+	"github.com/peerhq/peer/testcluster/testenv"
 )
 
-// An uncontended Acquire and Release stay within an allocation limit. A cancellable context adds
+// An uncontended Acquire and Release stay within an allocation limit, of which the pipeline with the
+// two INFO commands takes 15. A cancellable context adds
 // four allocations per call, for a goroutine and a channel. A slow reply adds them too, so the test
 // uses the best of many short rounds.
 func TestAcquireReleaseAllocationsAreBounded(t *testing.T) {
 	c := locktest.StartRedis(t).Client(t)
+	testenv.Eventually(t, "the client has checked the term", func() bool { return !c.Stats().Term.Began.IsZero() })
 	for name, ctx := range map[string]context.Context{"no end": context.Background(), "can end": t.Context()} {
-		most := 30.0
+		most := 44.0
 		if ctx.Done() != nil {
 			most += 2 * 4
 		}

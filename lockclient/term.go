@@ -122,6 +122,7 @@ type termWatcher struct {
 	doubted   atomic.Bool   // a write was not confirmed since the last check
 	confirmed atomic.Bool   // a write was confirmed since the last check
 	firstSeen atomic.Int64  // see script.TermQuery
+	trusted   atomic.Pointer[trustedTerm]
 
 	mu      sync.Mutex
 	term    Term
@@ -201,6 +202,7 @@ func (w *termWatcher) run() {
 		if w.c.usesMiniredis.Load() {
 			return
 		}
+		w.trust(term, err)
 		if w.confirmed.Swap(false) {
 			lastConfirmed = time.Now()
 		}

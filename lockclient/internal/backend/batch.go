@@ -64,9 +64,10 @@ type batch struct {
 	cmds  []redis.Cmder
 	began time.Time
 
-	wait        *attemptCmd   // follows cmds; nil unless a call has a Confirmation
-	waitTimeout time.Duration // how long wait may block
-	stats       *attemptCmd   // follows wait; nil unless a Confirmation has CountSyncs
+	wait        *attemptCmd    // follows cmds; nil unless a call has a Confirmation
+	waitTimeout time.Duration  // how long wait may block
+	stats       *attemptCmd    // follows wait; nil unless a Confirmation has CountSyncs
+	identity    *[2]attemptCmd // follows cmds; nil unless a Confirmation has Identify
 
 	usePipelinePool bool            // send even a single command as a pipeline
 	ctx             context.Context // context with which the batch is sent
@@ -211,6 +212,7 @@ func (s *Server) nextBatch(l lane) *batch {
 		bt.usePipelinePool = bt.calls[0].usePipelinePool
 	}
 	bt.addWait(s.b.lifetime)
+	bt.addIdentity(s.b.lifetime)
 	s.inFlight = append(s.inFlight, bt)
 	for i, c := range bt.calls {
 		c.batch = bt
@@ -362,8 +364,10 @@ func (s *Server) finishBatch(bt *batch, errs []error) *batch {
 	s.queues[l] = nil // calls that are resent go before the later ones
 	var confirmed int
 	var fullSyncs int64
+	var server Identity
 	if slices.Contains(errs, nil) { // otherwise bt may still be in flight
 		confirmed, fullSyncs = bt.confirmed()
+		server = bt.identified()
 	}
 	for i, c := range bt.calls {
 		var value any
@@ -373,6 +377,7 @@ func (s *Server) finishBatch(bt *batch, errs []error) *batch {
 		if errs[i] == nil && c.batch == bt { // the caller of an abandoned call may be reading its result
 			c.result.Confirmed = confirmed
 			c.result.FullSyncs = fullSyncs
+			c.result.Server = server
 		}
 		s.completeOrRequeue(c, bt, value, errs[i])
 	}

@@ -34,6 +34,7 @@ type Result struct {
 	Delay      time.Duration // time from the call until the answered attempt was sent
 	Confirmed  int           // replicas that have received the command, if a Confirmation asked for that
 	FullSyncs  int64         // the server's count of full syncs after that confirmation, if it asked for that
+	Server     Identity      // the server's state after the command, if a Confirmation asked for that and it is known
 }
 
 // A call is the state of a Command from Do until its Result. Server.mu guards the fields that

@@ -25,15 +25,21 @@ type Confirmation struct {
 
 	// CountSyncs also asks for Result.FullSyncs, with an INFO that follows the WAIT.
 	CountSyncs bool
+	// Identify asks for Result.Server instead of a WAIT, so Replicas must be 0. See identity.go.
+	Identify bool
 }
 
-// DoConfirmed is like Do, with a Confirmation. Such commands have a lane of their own, so that missing
-// replicas delay no others.
+// DoConfirmed is like Do, with a Confirmation. Commands that wait for replicas have a lane of their
+// own, so that missing replicas delay no others.
 func (b *Backend) DoConfirmed(ctx context.Context, cmd Command, confirm Confirmation) Result {
-	if confirm.Replicas == 0 {
+	if confirm == (Confirmation{}) {
 		return b.Do(ctx, cmd, 0)
 	}
-	return b.single.await(&call{Command: cmd, lane: confirmedLane, confirm: confirm, callerCtx: ctx, probeAfter: defaultProbeAfter}, 0)
+	l := confirmedLane
+	if confirm.Replicas == 0 {
+		l = ordinaryLane
+	}
+	return b.single.await(&call{Command: cmd, lane: l, confirm: confirm, callerCtx: ctx, probeAfter: defaultProbeAfter}, 0)
 }
 
 // addWait gives bt the WAIT that serves all its calls, if any of them needs one.
@@ -56,6 +62,8 @@ func (bt *batch) addWait(ctx context.Context) {
 // pipeline returns the commands to send for bt.
 func (bt *batch) pipeline() []redis.Cmder {
 	switch {
+	case bt.identity != nil:
+		return append(slices.Clip(bt.cmds), &bt.identity[0], &bt.identity[1])
 	case bt.wait == nil:
 		return bt.cmds
 	case bt.stats != nil:
@@ -86,9 +94,7 @@ func (bt *batch) confirmed() (replicas int, fullSyncs int64) {
 	}
 	if bt.stats != nil {
 		stats, _ := bt.stats.Text()
-		_, rest, _ := strings.Cut(stats, "sync_full:")
-		count, _, _ := strings.Cut(rest, "\r")
-		fullSyncs, _ = strconv.ParseInt(count, 10, 64)
+		fullSyncs, _ = strconv.ParseInt(infoField(stats, "sync_full"), 10, 64)
 	}
 	return replicas, fullSyncs
 }

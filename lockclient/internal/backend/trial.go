@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -96,15 +95,6 @@ func tryReplica(ctx context.Context, rdb *redis.Client, rights Command, needless
 }
 
 const usersFix = "give the Redis user the same password and permissions on every server, because Redis does not replicate users"
-
-// infoField returns a field of the reply to INFO, or "".
-func infoField(info, name string) string {
-	match := regexp.MustCompile(`(?m)^` + name + `:(\S*)`).FindStringSubmatch(info)
-	if match == nil {
-		return ""
-	}
-	return match[1]
-}
 
 // writeRefusal returns why a replica with this INFO would refuse writes as a primary.
 func writeRefusal(info string) (refusal, fix string) {

@@ -43,6 +43,9 @@ type Request struct {
 
 	// Servers is zero unless the request must wait for a new primary. See acquireterm.lua.
 	Servers Servers
+	// Trusted is set if the caller has found that term old enough, and checks afterwards that the server is
+	// unchanged. See acquiretrusted.lua.
+	Trusted *TermRef
 
 	Strict bool // refuse the request if others share the lock with another Limit
 	// Unanswered is true if an acquisition got no reply, and so may still reach Redis.
@@ -108,6 +111,16 @@ func (r *Request) acquireCall(ticket uint64, repeated bool, n Notify, minUptime 
 	b = strconv.AppendUint(append(b, ' '), ticket, 10)
 	b = append(append(b, ' '), n.mode()...)
 	b = append(append(b, ' '), n.Channel...)
+	if r.Trusted != nil {
+		var keys [len(r.Keys.all) + 1]any
+		copy(keys[:], r.Keys.all[:])
+		keys[len(r.Keys.all)] = r.Trusted.key
+		c := acquireTrusted.call(&r.Keys, keys[:], r.ID, r.TTL.Milliseconds(), r.Meta, string(b), r.Trusted.began)
+		if r.HandedOver != "" {
+			c.Args = append(c.Args, r.HandedOver)
+		}
+		return c
+	}
 	if r.Servers.Count > 0 {
 		keys := append(r.Keys.all[:], TermKey(r.Keys.prefix), r.tombstoneKey())
 		return acquireTerm.call(&r.Keys, keys, r.ID, r.TTL.Milliseconds(), r.Meta, string(b), minUptime.Milliseconds(), r.HandedOver,

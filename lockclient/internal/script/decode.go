@@ -57,6 +57,7 @@ func unexpectedReply(source string, reply any) error {
 
 // DecodeAnswer parses the reply to Acquire. The error may be a *MinUptimeError or a *LimitError, and with
 // Request.Servers a *YoungTermError, an *UnrecordedTermError, a *NoIDError or an *OutnumberedError.
+// With Request.Trusted it may be ErrTermChanged.
 func DecodeAnswer(reply any) (Answer, error) {
 	s, _ := reply.(string)
 	switch kind, rest, _ := strings.Cut(s, " "); kind {
@@ -105,6 +106,8 @@ func DecodeAnswer(reply any) (Answer, error) {
 		if left, err := strconv.ParseInt(rest, 10, 64); err == nil {
 			return Answer{}, &YoungTermError{Left: millis(left), IsFirst: true}
 		}
+	case "changed":
+		return Answer{}, ErrTermChanged
 	case "unrecorded":
 		return Answer{}, &UnrecordedTermError{rest}
 	default:

@@ -1,6 +1,7 @@
 package script
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
@@ -117,6 +118,9 @@ func decodeRefusal(reply string) error {
 	}
 	return nil
 }
+
+// ErrTermChanged is the reply to Acquire if Request.Trusted has ended. The script has changed nothing.
+var ErrTermChanged = errors.New("the term has ended")
 
 // An UnrecordedTermError is the reply to Acquire if the current term has no record. The script has
 // made a write, as for TermQuery.Probe.
