@@ -33,10 +33,10 @@ func compareCosts(ctx context.Context, rounds int) (err error) {
 	inMemory := s.startReplicated(redisPort, "")
 	onDisk := s.startReplicated(6381, "--appendonly yes --appendfsync always")
 	libraries := []library{
-		{"ours, `majority_of: 0`", s.peerPair(inMemory, 0)},
-		{"ours, `majority_of: 3`", s.peerPair(inMemory, hostCount)},
+		{"ours, `allow_two_holders`", s.peerPair(inMemory, true)},
+		{"ours", s.peerPair(inMemory, false)},
 		{"redsync on three servers", redsyncPair(s.startIndependent())},
-		{"ours, `majority_of: 3`, with `appendfsync always`", s.peerPair(onDisk, hostCount)},
+		{"ours, with `appendfsync always`", s.peerPair(onDisk, false)},
 		// Asking the Raft leader spares these two a hop.
 		{"etcd on three servers", s.etcdPair(s.startEtcd())},
 		{"Consul on three servers", s.consulPair(s.startConsul())},

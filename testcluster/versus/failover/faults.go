@@ -41,8 +41,8 @@ type setUp struct {
 }
 
 var products = []product{
-	{"`peer elect`", peerElect(0)},
-	{"`peer elect` with `majority_of: 3`", peerElect(hostCount)},
+	{"`peer elect`", peerElect(false)},
+	{"`peer elect` with `allow_two_holders`", peerElect(true)},
 	{"etcd's `concurrency.Mutex`", func(s *site) setUp {
 		leader := s.startEtcd()
 		return setUp{leader, supervised("/proc/1/exe -lead " + worker), s.etcdPair((leader + 1) % hostCount)}
@@ -56,12 +56,12 @@ var products = []product{
 // supervised restarts a candidate that exits after an error.
 func supervised(command string) string { return "while :; do " + command + "; sleep 1; done" }
 
-func peerElect(majorityOf int) func(*site) setUp {
+func peerElect(allowTwoHolders bool) func(*site) setUp {
 	return func(s *site) setUp {
 		s.startReplicated(redisPort, "")
 		url := s.startSentinels()
-		candidate := fmt.Sprintf("PEER_REDIS_MAJORITY_OF=%d exec peer elect --redis %s --restart job -- %s", majorityOf, url, worker)
-		return setUp{0, candidate, s.peerPair(url, majorityOf)}
+		candidate := fmt.Sprintf("PEER_REDIS_ALLOW_TWO_HOLDERS=%v exec peer elect --redis %s --restart job -- %s", allowTwoHolders, url, worker)
+		return setUp{0, candidate, s.peerPair(url, allowTwoHolders)}
 	}
 }
 

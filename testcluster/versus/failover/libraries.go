@@ -19,10 +19,15 @@ import (
 // A pair acquires and releases a free lock. It must not be called after an error of its site.
 type pair func(ctx context.Context, key string) error
 
-func (s *site) peerPair(url string, majorityOf int) pair {
+// peerPair states the number of servers, because url may lead straight to the primary.
+func (s *site) peerPair(url string, allowTwoHolders bool) pair {
+	cfg := lockclient.Config{URL: url, TTL: ttl, AllowTwoHolders: allowTwoHolders}
+	if !allowTwoHolders {
+		cfg.MajorityOf = hostCount
+	}
 	var client *lockclient.Client
 	s.do(func() (err error) {
-		client, err = lockclient.Start(lockclient.Config{URL: url, TTL: ttl, MajorityOf: majorityOf})
+		client, err = lockclient.Start(cfg)
 		if err == nil {
 			s.clients = append(s.clients, client)
 		}

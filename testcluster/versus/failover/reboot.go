@@ -24,11 +24,11 @@ type rebootProduct struct {
 }
 
 var rebootProducts = []rebootProduct{
-	{"`peer elect` with `majority_of: 3`, and a switch", func(s *site) (setUp, string) {
-		up := peerElect(hostCount)(s)
-		return up, fmt.Sprintf("PEER_REDIS_MAJORITY_OF=%d PEER_REDIS_URL=%s peer redis switch --wait 20s", hostCount, s.sentinelURL())
+	{"`peer elect` with a switch", func(s *site) (setUp, string) {
+		up := peerElect(false)(s)
+		return up, fmt.Sprintf("PEER_REDIS_URL=%s peer redis switch --wait 20s", s.sentinelURL())
 	}},
-	{"the same without the switch", func(s *site) (setUp, string) { return peerElect(hostCount)(s), "true" }},
+	{"the same without the switch", func(s *site) (setUp, string) { return peerElect(false)(s), "true" }},
 	{"etcd's `concurrency.Mutex`", func(s *site) (setUp, string) {
 		leader := s.startEtcd()
 		return setUp{leader, "exec /proc/1/exe -lead " + worker, s.etcdPair((leader + 1) % hostCount)}, "true"

@@ -37,8 +37,8 @@ type hold struct {
 
 // products in the order of the columns.
 var products = []product{
-	{name: ours, module: "github.com/peerhq/peer", sends: []string{"evalsha", "eval", "ping"}, signals: true, open: openOurs},
-	{name: "ours-own", module: "github.com/peerhq/peer", sends: []string{"evalsha", "eval", "ping"}, signals: true, open: openOursOwn},
+	{name: ours, module: "github.com/peerhq/peer", sends: []string{"evalsha", "eval", "ping", "info"}, signals: true, open: openOurs},
+	{name: "ours-own", module: "github.com/peerhq/peer", sends: []string{"evalsha", "eval", "ping", "info"}, signals: true, open: openOursOwn},
 	{name: "redsync", module: "github.com/go-redsync/redsync/v4", sends: []string{"set", "evalsha", "eval"}, open: openRedsync},
 	{name: "redislock", module: "github.com/bsm/redislock", sends: []string{"evalsha", "eval"}, open: openRedislock},
 	{name: "rueidislock", module: "github.com/redis/rueidis", sends: []string{"evalsha", "eval", "ping"}, signals: true, open: openRueidislock, asIs: openRueidislockAsIs},

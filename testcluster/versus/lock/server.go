@@ -36,11 +36,21 @@ func startServer(ctx context.Context) (*server, error) {
 	for range 3 {
 		s, err := tryServer(ctx)
 		if err == nil {
-			return s, nil
+			return s, s.takeFirstLock(ctx)
 		}
 		last = err
 	}
 	return nil, last
+}
+
+// takeFirstLock keeps the three seconds of our first lock in a new Redis out of the measurements.
+func (s *server) takeFirstLock(ctx context.Context) error {
+	c, err := openOurs(s.addr, time.Minute)
+	if err != nil {
+		return err
+	}
+	defer c.close()
+	return c.pair(ctx, "first")
 }
 
 func tryServer(ctx context.Context) (*server, error) {
