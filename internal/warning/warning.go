@@ -91,7 +91,7 @@ const (
 	RedisPermission     = "redis_permission"       // The Redis user lacks a permission that locks need.
 	RedisReadOnly       = "redis_read_only"        // Redis is a replica, or a primary with too few replicas.
 	RedisRefused        = "redis_refused"          // Nothing listens at the Redis address.
-	RedisReplicaLag     = "redis_replica_lag"      // With redis.allow_two_holders, a replica is so far behind that a failover would lose locks.
+	RedisReplicaLag     = "redis_replica_lag"      // A replica is so far behind that a failover would lose locks.
 	RedisReplication    = "redis_replication"      // Too few replicas respond for redis.wait_replicas, or none is spare.
 	RedisSlow           = "redis_slow"             // A round trip to Redis takes too long.
 	RedisThere          = "redis_there"            // Another member's agent cannot reach Redis.

@@ -62,12 +62,12 @@ func loadExtension(file string) extension { return extension{load(file), load("g
 
 // load returns the script that consists of files.
 func load(files ...string) program {
-	var source string
+	var source strings.Builder
 	for _, file := range files {
-		source += expand(file)
+		source.WriteString(expand(file))
 	}
-	sum := sha1.Sum([]byte(source))
-	return program{source, hex.EncodeToString(sum[:])}
+	sum := sha1.Sum([]byte(source.String()))
+	return program{source.String(), hex.EncodeToString(sum[:])}
 }
 
 // expand returns the text of file with each "--#include FILE" line replaced by that file, and
