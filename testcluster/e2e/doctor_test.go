@@ -310,6 +310,15 @@ func TestDoctorFindsHostAndRedisFaults(t *testing.T) {
 			replica.Pause()
 			w.Eventually(time.Minute, "it lags", info(`lag=(1[1-9]|[2-9]\d)`))
 		}
+		reconnect := func() { // until b has retried, the doctor would report that b lacks Redis
+			server.Heal()
+			w.Eventually(30*time.Second, "b reaches Redis again", func() error {
+				if backend := w.Status(b).Locks.Backend; !backend.Up {
+					return errors.New(backend.LastError)
+				}
+				return nil
+			})
+		}
 		demote := func() { // b notices too, and the fault is still reported once
 			do("REPLICAOF", "127.0.0.1", "1")()
 			w.Eventually(30*time.Second, "b reports that Redis is read-only", func() error {
@@ -332,7 +341,7 @@ func TestDoctorFindsHostAndRedisFaults(t *testing.T) {
 			{"the Redis is a replica", demote, do("REPLICAOF", "NO", "ONE"), "redis_read_only redis"},
 			{"another password", do("CONFIG", "SET", "requirepass", "other"), do("CONFIG", "SET", "requirepass", ""), "redis_password redis"},
 			{"the Redis does not answer", server.Stall, server.Heal, "redis_timeout redis"},
-			{"the Redis is cut off", server.Cut, server.Heal, "redis_refused redis"},
+			{"the Redis is cut off", server.Cut, reconnect, "redis_refused redis"},
 			{"the Redis is far", func() { server.Slow(300 * time.Millisecond) }, server.Heal, "redis_slow redis"},
 			{"the data dir is gone", func() { _ = os.Rename(data, moved) }, func() { _ = os.Rename(moved, data) }, "data_dir settings"},
 			{"others may read the key", write("encrypt_file: " + open + "\n"), write("{}\n"), "settings settings"},

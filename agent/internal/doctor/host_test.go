@@ -47,14 +47,15 @@ func TestMissingPersistenceIsNoted(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		appendOnly string
+		allowsTwo  bool
 		quiet      time.Duration
 		want       bool
-	}{{"no", 0, true}, {"yes", 0, false}, {"no", time.Millisecond, false}} {
+	}{{"no", true, 0, true}, {"yes", true, 0, false}, {"no", true, time.Millisecond, false}, {"no", false, 0, false}} {
 		redis := testredis.Start(t, "--appendonly", tt.appendOnly)
 		var d *diagnosis
 		testenv.Eventually(t, "Redis has no problems", func() bool {
 			d = new(diagnosis)
-			d.checkRedis(t.Context(), lockclient.Config{URL: "redis://" + redis.Addr(), QuietAfterStart: tt.quiet})
+			d.checkRedis(t.Context(), lockclient.Config{URL: "redis://" + redis.Addr(), AllowTwoHolders: tt.allowsTwo, QuietAfterStart: tt.quiet})
 			return len(d.Findings) == 0
 		})
 		noted := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return strings.Contains(n.Text, "append-only") && !n.Warning })

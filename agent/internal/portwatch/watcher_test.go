@@ -6,6 +6,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -24,7 +25,7 @@ type world struct {
 	mu       sync.Mutex // the test holds it except while it sleeps
 	watcher  *Watcher
 	stop     func()
-	hostIP   netip.Addr
+	hostIP   atomic.Pointer[netip.Addr] // read before the first lookup takes mu
 	others   []netip.AddrPort
 	closed   bool
 	loopback bool // the server listens only there
@@ -65,9 +66,10 @@ func (w *world) sleep(d time.Duration) {
 }
 
 func newWorld(t *testing.T) *world {
-	w := &world{hostIP: web.Addr(), others: []netip.AddrPort{remote}}
+	w := &world{others: []netip.AddrPort{remote}}
+	w.hostIP.Store(new(web.Addr()))
 	w.watcher = New(Config{
-		HostIP:       func() netip.Addr { return w.hostIP },
+		HostIP:       func() netip.Addr { return *w.hostIP.Load() },
 		Replacements: func(string) []netip.AddrPort { return w.others },
 		OnChange:     func() { w.changes++ },
 		Logger:       hclog.New(&hclog.LoggerOptions{Output: &w.log}),
@@ -100,7 +102,7 @@ func (w *world) play(t *testing.T, script string) {
 		"wildcard":     func() { w.loopback = false },
 		"miss":         func() { w.misses = 1 },
 		"dnat":         func() { w.dnat = true },
-		"move-host":    func() { w.hostIP = netip.MustParseAddr("192.0.2.9") },
+		"move-host":    func() { w.hostIP.Store(new(netip.MustParseAddr("192.0.2.9"))) },
 		"own":          func() { w.foreign = false },
 		"pass":         func() { w.watcher.Passed("web", time.Now()) },
 		"slow-pass":    func() { w.watcher.Passed("web", time.Now().Add(-time.Second)) },
