@@ -9,6 +9,8 @@ import (
 	"net"
 	"os"
 	"time"
+
+	"github.com/peerhq/peer/internal/secret"
 )
 
 // maxCAFile bounds a ca_file, in bytes. A system's whole bundle has about 220 KB.
@@ -42,7 +44,7 @@ func ReadCAFile(path string) (*x509.CertPool, error) {
 	if fi, err := os.Stat(path); err == nil && (!fi.Mode().IsRegular() || fi.Size() > maxCAFile) { // a pipe would block
 		return nil, probeErrorf(causeCAFile, "ca_file %q is not a regular file of at most 1 MB", path)
 	}
-	data, err := os.ReadFile(path)
+	data, err := secret.ReadPEM(path)
 	if err != nil {
 		return nil, probeErrorf(causeCAFile, "ca_file %q: %v: the agent's user must be able to read it", path, errors.Unwrap(err))
 	}

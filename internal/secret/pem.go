@@ -11,8 +11,8 @@ import (
 // 250 KB.
 const maxPEMBytes = 16 << 20
 
-// ReadPEM is os.ReadFile for certificates and their keys. It refuses an absurdly large file, and does
-// not check that the file is private.
+// ReadPEM is os.ReadFile for certificates and their keys. It removes a byte order mark, refuses an absurdly
+// large file, and does not check that the file is private.
 func ReadPEM(path string) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -23,7 +23,7 @@ func ReadPEM(path string) ([]byte, error) {
 	if len(pem) > maxPEMBytes {
 		return nil, fmt.Errorf("%s is larger than %d MB: use a file that contains only certificates or a key in PEM format", path, maxPEMBytes>>20)
 	}
-	return pem, err
+	return DecodeBOM(pem), err
 }
 
 // LoadKeyPair is tls.LoadX509KeyPair with the size limit of ReadPEM.

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -38,6 +39,8 @@ func (l *loader) readFile(path string) bool {
 		l.addError(readError(err))
 		return false
 	}
+	// With Windows line ends, the YAML parser would count each comment as two lines.
+	data = bytes.ReplaceAll(secret.DecodeBOM(data), []byte("\r\n"), []byte("\n"))
 	l.Files = append(l.Files, path)
 	earlierErrs := len(l.errs)
 	root, err := parseYAML(path, data)

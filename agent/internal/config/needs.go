@@ -5,8 +5,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/peerhq/peer/internal/secret"
 )
 
 // neededPaths lists the settings or groups that a caller of Load uses, such as "redis". Only
@@ -61,7 +59,7 @@ func (n neededPaths) relevant(err error, content []byte) bool {
 // The keys name and http also occur inside a service. So a key must be at the start of a line to
 // count as a needed group. The key redis, and any key in a JSON file, counts anywhere.
 func (n neededPaths) definesOnlyServices(content []byte) bool {
-	s := strings.ToLower(strings.TrimSpace(string(secret.DecodeBOM(content))))
+	s := strings.ToLower(strings.TrimSpace(string(content)))
 	return strings.Contains(s, "service") && !slices.ContainsFunc(n, func(path string) bool {
 		group, _, _ := strings.Cut(path, ".")
 		anchor := `(?m)^["']?`

@@ -10,8 +10,6 @@ import (
 	"github.com/goccy/go-yaml/ast"
 	"github.com/goccy/go-yaml/parser"
 	"github.com/goccy/go-yaml/token"
-
-	"github.com/peerhq/peer/internal/secret"
 )
 
 // node is a YAML value whose aliases and merge keys are resolved. Aliases share their nodes.
@@ -53,7 +51,7 @@ func (n *node) hasKey(name string) bool {
 
 // parseYAML returns the document in data, which is nil if there is none.
 func parseYAML(file string, data []byte) (*node, error) {
-	text := string(secret.DecodeBOM(data))
+	text := string(data)
 	tokens, err := tokenize(file, text)
 	if err != nil {
 		return nil, err

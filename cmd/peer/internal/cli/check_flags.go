@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -112,11 +113,11 @@ func parseHeader(values []string) (*http.Header, error) {
 	for _, v := range values {
 		lines := []string{v}
 		if file, ok := strings.CutPrefix(v, "@"); ok {
-			data, err := os.ReadFile(file)
+			data, err := readHeaderFile(file)
 			if err != nil {
 				return nil, exit.Usagef("--header: %v", err)
 			}
-			lines = strings.FieldsFunc(string(secret.DecodeBOM(data)), func(r rune) bool { return r == '\n' || r == '\r' })
+			lines = strings.FieldsFunc(string(data), func(r rune) bool { return r == '\n' || r == '\r' })
 			if len(lines) == 0 {
 				return nil, exit.Usagef("--header: %s is empty", file)
 			}
@@ -130,4 +131,20 @@ func parseHeader(values []string) (*http.Header, error) {
 		}
 	}
 	return &h, nil
+}
+
+// maxHeaderFileBytes bounds the read if --header names the wrong file. The agent has a lower limit.
+const maxHeaderFileBytes = 64 << 10
+
+func readHeaderFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	data, err := io.ReadAll(io.LimitReader(f, maxHeaderFileBytes+1))
+	if len(data) > maxHeaderFileBytes {
+		return nil, fmt.Errorf("%s is larger than %d KB: name a file that has only lines of 'NAME: VALUE'", path, maxHeaderFileBytes>>10)
+	}
+	return secret.DecodeBOM(data), err
 }
