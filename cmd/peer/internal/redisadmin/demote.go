@@ -46,6 +46,7 @@ func (a *Admin) demote(ctx context.Context, n *node, primary string) (warnings [
 		return nil, fmt.Errorf("%s has been replaced, but does not follow %s (%w): run this command again", n.label, primary, err)
 	}
 	pipe.Do(ctx, dropClients...)
+	pipe.Do(ctx, dropSubscribers...)
 	resumed := pipe.Do(ctx, resumeWrites...)
 	_, _ = pipe.Exec(ctx)
 	if resumed.Err() != nil {

@@ -31,6 +31,8 @@ var (
 	pauseWrites  = command{"CLIENT", "PAUSE", maxPause.Milliseconds(), "WRITE"}
 	resumeWrites = command{"CLIENT", "UNPAUSE"}
 	dropClients  = command{"CLIENT", "KILL", "TYPE", "normal"}
+	// A replica announces no expired keys, so subscribers must move to the new primary too.
+	dropSubscribers = command{"CLIENT", "KILL", "TYPE", "pubsub"}
 )
 
 // A handover is one attempt to have a Sentinel replace the primary.

@@ -156,7 +156,7 @@ func (c *fakeCluster) answer(addr string, args []string) string {
 
 func TestSwitchPromotesOnlyWhenEveryReplicaHasEveryWrite(t *testing.T) {
 	demotion := func(at string) []string {
-		return []string{at + " REPLICAOF 10.0.0.2 6379", at + " CLIENT KILL TYPE normal", at + " CLIENT UNPAUSE", at + " CONFIG rewrite"}
+		return []string{at + " REPLICAOF 10.0.0.2 6379", at + " CLIENT KILL TYPE normal", at + " CLIENT KILL TYPE pubsub", at + " CLIENT UNPAUSE", at + " CONFIG rewrite"}
 	}
 	switched := func(pausedAt, promotedAt string) []string {
 		return append([]string{pausedAt + " CLIENT PAUSE 30000 WRITE", promotedAt + " SENTINEL FAILOVER main"}, demotion(promotedAt)...)

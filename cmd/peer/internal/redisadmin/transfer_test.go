@@ -13,7 +13,8 @@ import (
 func TestSwitchTransfersTheTermLastAndRestoresThePings(t *testing.T) {
 	begin := []string{"0s export peer:term", "0s CONFIG SET repl-ping-replica-period 1717000010", "0s CLIENT PAUSE 30000 WRITE"}
 	demotion := []string{
-		"0s REPLICAOF 10.0.0.2 6379", "0s CLIENT KILL TYPE normal", "0s CLIENT UNPAUSE", "0s CONFIG SET repl-ping-replica-period 10", "0s CONFIG rewrite",
+		"0s REPLICAOF 10.0.0.2 6379", "0s CLIENT KILL TYPE normal", "0s CLIENT KILL TYPE pubsub",
+		"0s CLIENT UNPAUSE", "0s CONFIG SET repl-ping-replica-period 10", "0s CONFIG rewrite",
 	}
 	switched := slices.Concat(begin, []string{"0s SENTINEL FAILOVER main"}, demotion)
 	importedAt := func(at string) []string { return append(slices.Clone(switched), at+" import 3 new 0 60000") }
@@ -38,7 +39,7 @@ func TestSwitchTransfersTheTermLastAndRestoresThePings(t *testing.T) {
 		},
 		"a killed switch is completed": {cluster: &fakeCluster{isPromotedAlready: true, pingPeriod: "1717000010"}, want: demotion, wantWarning: "interrupted"},
 		"Sentinel has completed it": {
-			cluster: &fakeCluster{isPromotedAlready: true, demoted: true, pingPeriod: "1717000010"}, want: demotion[3:],
+			cluster: &fakeCluster{isPromotedAlready: true, demoted: true, pingPeriod: "1717000010"}, want: demotion[4:],
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
