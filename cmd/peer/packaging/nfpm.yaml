@@ -18,6 +18,7 @@ contents:
   - {src: dist/build/peer, dst: /usr/bin/peer}
   - {src: cmd/peer/packaging/systemd/peer.yaml, dst: /etc/peer/peer.yaml, type: config|noreplace}
   - {src: cmd/peer/packaging/systemd/peer.service, dst: /usr/lib/systemd/system/peer.service}
+  - {src: cmd/peer/packaging/systemd/peer-shutdown.service, dst: /usr/lib/systemd/system/peer-shutdown.service}
   - {src: cmd/peer/packaging/systemd/peer-elect@.service, dst: /usr/lib/systemd/system/peer-elect@.service}
   - {src: cmd/peer/packaging/systemd/redis-switch.conf, dst: /usr/lib/peer/redis-switch.conf}
   - {dst: /etc/peer/elect, type: dir}

@@ -8,3 +8,4 @@ invoke=$(command -v deb-systemd-invoke || echo systemctl)
 # Stop the election candidates first: they may need the agent to release their locks.
 "$invoke" stop 'peer-elect@*.service'
 "$invoke" stop peer.service
+"$invoke" stop peer-shutdown.service
