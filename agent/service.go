@@ -115,6 +115,9 @@ func (ms *membership) Drain(_ context.Context, name string, q api.DrainRequest) 
 		return api.Drain{}, err
 	}
 	out := api.Drain{Schema: api.SchemaDrain, Node: ms.cfg.Name, Service: name, Draining: q.Draining, Reason: q.Reason, Kept: stored}
+	if q.UntilReboot {
+		out.Reason, out.UntilReboot = ms.registry.HostDrain()
+	}
 	if !q.Draining && name == "" {
 		out.StillDrained = ms.registry.DescribeDrains()
 	}

@@ -41,6 +41,9 @@ type TagsRequest struct {
 type DrainRequest struct {
 	Draining bool   `json:"draining"`
 	Reason   string `json:"reason,omitempty"` // a human-readable reason, at most 200 bytes
+	// UntilReboot makes the drain of a host end at its next boot. It needs Linux, and leaves an
+	// existing drain without this field as it is.
+	UntilReboot bool `json:"until_reboot,omitempty"`
 }
 
 // Drain answers a DrainRequest.
@@ -57,6 +60,8 @@ type Drain struct {
 	// StillDrained is a message that names the services that stay drained after the host's
 	// drain has ended, and says how to undrain them.
 	StillDrained string `json:"still_drained,omitempty"`
+	// UntilReboot is true if the drain ends at the next boot.
+	UntilReboot bool `json:"until_reboot,omitempty"`
 }
 
 // Registered answers PUT /v1/services/{name}.

@@ -156,15 +156,16 @@ func (r *Registry) ChangeTags(q api.TagsRequest) (api.Tags, error) {
 // The change takes effect even if it cannot be stored, because a full or broken disk may be
 // the reason for the drain. stored reports whether the change survives a restart.
 func (r *Registry) Drain(name string, q api.DrainRequest) (stored bool, err error) {
+	if err := r.checkUntilReboot(name, q); err != nil {
+		return false, err
+	}
 	if !q.Draining {
 		r.recheck(name)
 	}
 	return r.drain(q, func(h *hostState) error {
 		switch named := h.instancesOf(name); {
-		case name == "" && q.Draining:
-			h.overrides.HostDrain = &q.Reason
 		case name == "":
-			h.overrides.HostDrain = nil
+			h.drainHost(q, r.cfg.boot)
 		case named != nil || h.hasCandidateFor(name):
 			h.drainService(name, named, q)
 		default:

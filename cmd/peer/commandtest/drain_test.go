@@ -4,10 +4,13 @@ package commandtest
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/testcluster/testenv"
 )
 
@@ -40,5 +43,90 @@ func TestDrainWaitsForCommand(t *testing.T) {
 	code, _, said = runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1m")
 	if code != 0 || !exists("ended")() || !strings.Contains(said, "a still holds plain:") {
 		t.Errorf("peer drain: exit status %d, want 0 after COMMAND has exited, and a note that the lock \"plain\" is still held: %s", code, said)
+	}
+}
+
+// drainCluster is two agents, and commands that use the one on a.
+type drainCluster struct {
+	*electionCluster
+	env []string
+}
+
+func newDrainCluster(t *testing.T) drainCluster {
+	e := newElectionCluster(t, "a", "b")
+	return drainCluster{e, []string{"PEER_HTTP_ADDR=unix://" + e.agents["a"].Socket()}}
+}
+
+func (c drainCluster) isDrained() bool { return c.agents["a"].Status(c.Context()).Node.Draining }
+
+func (c drainCluster) wantDrain(wantCode int, wantText string, flags ...string) {
+	c.Helper()
+	code, _, said := runInProcess(c.T, c.env, append([]string{"drain"}, flags...)...)
+	if code != wantCode || !strings.Contains(said, wantText) {
+		c.Errorf("peer drain %v exits with %d and says %q, want %d and %q", flags, code, said, wantCode, wantText)
+	}
+}
+
+func TestDrainForRebootWaitsForAHolderAndEndsIfItFails(t *testing.T) {
+	c := newDrainCluster(t)
+	holder := peerLock(t, nil, "--addr=unix://"+c.agents["a"].Socket(), "--at-least=1h", "backup", "--",
+		"sh", "-c", `echo began; until [ -e "$0/stop" ]; do sleep 0.05; done`, c.dir).start()
+	testenv.Eventually(t, "the backup runs", func() bool { return holder.out.Len() > 0 })
+	c.wantDrain(75, "still running on a: backup", "--for-reboot", "--wait=1ms")
+	if c.isDrained() {
+		t.Error("the host is still drained after the command has failed")
+	}
+	c.wantDrain(0, "", "--reason=repair")
+	c.wantDrain(75, "the drain stays in effect", "--for-reboot", "--wait=1ms")
+	if !c.isDrained() {
+		t.Error("the failed command has ended an ordinary drain")
+	}
+	if err := os.WriteFile(filepath.Join(c.dir, "stop"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.wantDrain(0, "", "--for-reboot", "--wait=1m")
+}
+
+func TestDrainDoesNotWaitForTheLocksThatItRunsUnder(t *testing.T) {
+	c := newDrainCluster(t)
+	p := peerLock(t, nil, "outer", "--", "peer", "lock", "inner", "--", "peer", "drain", "--until-stopped", "--wait=10s")
+	p.Env = append(p.Env, c.env...)
+	if code := p.run(); code != 0 {
+		t.Errorf("exit status %d, want 0: %s", code, &p.errOut)
+	}
+}
+
+func TestWaitingDrainKeepsTheLastInstanceInRotation(t *testing.T) {
+	c := newDrainCluster(t)
+	eligible := func(want int) {
+		testenv.Eventually(t, "a knows both instances", func() bool {
+			web, _ := agentClient(t, c.agents["a"]).Service(t.Context(), "web", api.ServicesQuery{})
+			return len(web.Instances) == 2 && web.Eligible == want
+		})
+	}
+	c.runPeer("a", "services", "register", "solo", "--port=1")
+	c.runPeer("a", "services", "register", "web", "--port=2")
+	c.runPeer("b", "services", "register", "web", "--port=3")
+	c.runPeer("b", "drain")
+	eligible(1)
+	c.wantDrain(75, "the last instance in rotation of web,", "--until-stopped", "--wait=1ms")
+	if c.isDrained() {
+		t.Error("the last instance was drained")
+	}
+	c.wantDrain(0, "", "--service=solo", "--until-stopped", "--wait=1ms")
+	c.runPeer("b", "undrain")
+	eligible(2)
+	c.wantDrain(0, "", "--until-stopped", "--wait=1m")
+}
+
+func TestJobOnADrainedHostRunsOnlyAfterAHeadStart(t *testing.T) {
+	c := newDrainCluster(t)
+	c.runPeer("a", "drain")
+	began := time.Now()
+	cmd := exec.Command("peer", "job", "--at-least=3s", "report", "--", "echo", "ran")
+	cmd.Env = append(os.Environ(), c.env...)
+	out, err := cmd.CombinedOutput()
+	if took := time.Since(began); err != nil || string(out) != "ran\n" || took < time.Second {
+		t.Errorf("the job printed %q and ended with %v after %v, want it to run after a third of --at-least", out, err, took)
 	}
 }

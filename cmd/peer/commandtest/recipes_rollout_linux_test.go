@@ -190,7 +190,7 @@ func TestRebootRecipePutsTheHostBackInRotation(t *testing.T) {
 	boot := func(line string) bool {
 		a := startAgent(t, "a", func(c *agent.Config) { c.DataDir = dataDir })
 		defer func() { _ = a.Stop(t.Context()) }()
-		cmd := exec.Command("sh", "-c", strings.ReplaceAll(line, "reboot", "true"))
+		cmd := exec.Command("sh", "-c", strings.ReplaceAll(line, "&& reboot", ""))
 		cmd.Env = append(os.Environ(), "PEER_HTTP_ADDR=unix://"+a.Socket())
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Fatalf("%s: %v: %s", line, err, out)
@@ -200,14 +200,18 @@ func TestRebootRecipePutsTheHostBackInRotation(t *testing.T) {
 	page, _ := manual.Page("start")
 	_, recipe, _ := strings.Cut(page, "Reboot the hosts")
 	lines := regexp.MustCompile(`(?m)^peer \w*drain.*`).FindAllString(recipe, -1)
-	if len(lines) != 2 {
-		t.Fatalf("the reboot recipe of start.md has the lines %q, want a drain and an undrain", lines)
+	if len(lines) != 1 {
+		t.Fatalf("the reboot recipe of start.md has the lines %q, want one", lines)
 	}
-	boot(strings.Replace(lines[0], "peer redis switch --until-safe && ", "", 1)) // as the page says without Sentinel
+	boot(lines[0])
 	if !boot("true") {
-		t.Error("the host is in rotation after the reboot, want it drained")
+		t.Error("the host is in rotation after a restart of the agent, want it drained")
 	}
-	if boot(lines[1]) {
-		t.Error("the host is drained after the last step, want it in rotation")
+	earlierBoot := `{"schema":"peer.reboot-drain/v1","boot":"an earlier one"}`
+	if err := os.WriteFile(filepath.Join(dataDir, "reboot-drain.json"), []byte(earlierBoot), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if boot("true") {
+		t.Error("the host is drained after the reboot, want it in rotation")
 	}
 }

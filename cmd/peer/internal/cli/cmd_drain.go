@@ -16,7 +16,7 @@ func drainCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:       "drain",
 		Disruptive: true,
-		Synopsis:   "[--service NAME] [--reason TEXT] [--wait DURATION] [--until-stopped] [-o FORMAT] [--addr ADDR]",
+		Synopsis:   "[--service NAME] [--reason TEXT] [--wait DURATION] [--until-stopped | --for-reboot] [-o FORMAT] [--addr ADDR]",
 		Summary:    "take this host, or a service on it, out of rotation",
 		Description: `
 Takes this host and all its services out of rotation across the cluster within a second.
@@ -32,18 +32,23 @@ drained until you run ` + "`peer undrain`" + `. If the agent has a data director
 a restart.
 
 Shards move to other hosts, as do leaders that were started with --service or
---yield-on-drain. When the --wait period ends, the command lists the shards and leaders that
-have not moved yet. With --until-stopped, it returns as soon as their COMMANDs have exited
-and their locks are released; --wait then acts as a timeout, after which it exits with
-status 75. Work that no other host can take over keeps running. A drain does not stop other
-leaders or jobs that hold a lock; the command only lists their locks.`,
+--yield-on-drain. Work that no other host can take over keeps running, and a job runs here
+only if no other host starts it first.
+
+With --until-stopped, the command returns when those shards and leaders have stopped, and the
+jobs, commands and programs that held a lock have released it. It does not wait for other
+leaders, or for the locks that it runs under. If this host has the last healthy one of a
+service's instances, it first waits for another. --wait is then a timeout, after which it
+exits with status 75.
+
+--for-reboot does the same. With Sentinel it then waits until locks would keep working without
+this host, and moves the primary away. Its drain ends at the next boot, or as soon as the
+command fails. It needs Linux.`,
 		Examples: `
-			# before a reboot
-			peer drain --reason 'new kernel' --wait 10s && reboot
-			# reboot only after this host's leaders and shards have stopped
-			peer drain --until-stopped --wait 5m && reboot
-			# once the host is back and its services are healthy, and before you drain the next one
-			peer undrain
+			# on one host at a time
+			peer drain --for-reboot && reboot
+			# for a repair, until you run peer undrain
+			peer drain --reason 'new disk' --until-stopped
 			# drain one service while it restarts; unless it becomes healthy, it stays drained and this fails
 			peer drain --service web --wait 5s && systemctl restart web &&
 			  curl -fsS -m 2 --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:8080/healthz &&
@@ -55,17 +60,38 @@ leaders or jobs that hold a lock; the command only lists their locks.`,
 			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: completeLocalServices},
 			cmdline.Flag{Name: "reason", Usage: "show `TEXT` to others as the reason"},
 			cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Usage: "return after `DURATION`"},
-			cmdline.Flag{Name: "until-stopped", Kind: cmdline.Switch, Usage: "wait for the leaders and shards that are leaving this host to stop"},
+			cmdline.Flag{Name: "until-stopped", Kind: cmdline.Switch, Usage: "wait for the work on this host to move or finish"},
+			cmdline.Flag{Name: "for-reboot", Kind: cmdline.Switch, Usage: "wait until this host can go down without harm, and end the drain at the next boot"},
 			outputFlag()),
 		Args: []cmdline.Arg{{Optional: true}}, // accepted only so that the error can suggest --service
-		Run: action(func(inv *invocation) error {
-			d, err := setDrain(inv, api.DrainRequest{Draining: true, Reason: inv.Flag("reason")})
-			if err != nil {
-				return err
-			}
-			return waitForDrain(inv, d)
-		}),
+		Run:  action(runDrain),
 	}
+}
+
+func runDrain(inv *invocation) error {
+	if err := checkDrainArguments(inv); err != nil {
+		return err
+	}
+	request := api.DrainRequest{Draining: true, Reason: inv.Flag("reason")}
+	switch {
+	case inv.Bool("for-reboot") && inv.IsSet("service"):
+		return exit.Usagef("--for-reboot drains the whole host, so leave out --service")
+	case inv.Bool("for-reboot"):
+		return drainForReboot(inv)
+	case inv.Bool("until-stopped"):
+		return newDrainWaiter(inv).drainUntilStopped(request)
+	}
+	return newDrainWaiter(inv).drainAndSleep(request)
+}
+
+func checkDrainArguments(inv *invocation) error {
+	switch {
+	case len(inv.Args) > 0:
+		return drainArgumentError(inv, inv.Args[0])
+	case inv.IsSet("service") && inv.Flag("service") == "":
+		return exit.Usagef("the name of the service is empty")
+	}
+	return nil
 }
 
 // sleepForWaitFlag sleeps for the duration of --wait.
@@ -96,6 +122,9 @@ service out of rotation.`,
 			outputFlag()),
 		Args: []cmdline.Arg{{Optional: true}}, // accepted only so that the error can suggest --service
 		Run: action(func(inv *invocation) error {
+			if err := checkDrainArguments(inv); err != nil {
+				return err
+			}
 			_, err := setDrain(inv, api.DrainRequest{})
 			return err
 		}),
@@ -133,12 +162,6 @@ func namesOnlyMember(inv *invocation, name string) (isMember bool) {
 // and returns the agent's response.
 func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 	service := inv.Flag("service")
-	switch {
-	case len(inv.Args) > 0:
-		return doc, drainArgumentError(inv, inv.Args[0])
-	case inv.IsSet("service") && service == "":
-		return doc, exit.Usagef("the name of the service is empty")
-	}
 	path := "/v1/drain"
 	if service != "" {
 		path = "/v1/services/" + api.PathSegment(service) + "/drain"
@@ -150,6 +173,8 @@ func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 		}
 		return output.Document{Body: body, Names: []string{subject}, FillTable: func(t *output.Table, _ bool) {
 			switch {
+			case doc.UntilReboot:
+				t.Add(output.Plain, describe.WithDrainReason(subject+" is draining until its next boot", doc.Reason))
 			case doc.Draining:
 				t.Add(output.Plain, describe.WithDrainReason(subject+" is draining", doc.Reason))
 			case doc.StillOut != "": // the reason why it is still out of rotation
@@ -162,7 +187,7 @@ func setDrain(inv *invocation, r api.DrainRequest) (doc api.Drain, err error) {
 			}
 		}}
 	})
-	if err == nil && !doc.Kept { // Kept means persisted
+	if err == nil && !doc.Kept && !doc.UntilReboot { // Kept means persisted
 		inv.Note("%s", notPersistedNote)
 	}
 	return doc, err

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/retry"
 )
 
 const (
@@ -25,71 +27,107 @@ const (
 	drainFinalQueryTimeout = time.Second
 )
 
-// drainWaiter waits for the leaders and shards on a drained host to stop. It watches their locks
+// drainWaiter waits for the work on a drained host to stop. It watches their locks
 // rather than the list of owners: an owner stops announcing itself before it stops its child
 // process (COMMAND), but releases its lock only after the child has exited.
 type drainWaiter struct {
 	inv   *invocation
-	drain api.Drain
+	began time.Time
+	drain api.Drain // zero until the drain is set
 	// elections is the set of all election names seen so far. The agent stops listing an election
 	// when its last candidate begins to stop, before COMMAND has ended.
 	elections map[string]bool
+	plain     map[string]bool     // the elections whose leaders ignore drains
+	fences    map[string][]uint64 // by lock; nil until recordHolds has run
+	remaining []string            // the host's locks in the latest list for which the drain does not wait
 }
 
-// waitForDrain implements --wait and --until-stopped after the drain d has been set.
-func waitForDrain(inv *invocation, d api.Drain) error {
-	waiter := &drainWaiter{inv: inv, drain: d, elections: map[string]bool{}}
-	if inv.Bool("until-stopped") {
-		return waiter.wait()
-	}
-	if err := sleepForWaitFlag(inv); err != nil || inv.Duration("wait") == 0 {
+func newDrainWaiter(inv *invocation) *drainWaiter {
+	return &drainWaiter{inv: inv, began: time.Now(), elections: map[string]bool{}, plain: map[string]bool{}}
+}
+
+// drainAndSleep implements a drain without --until-stopped.
+func (w *drainWaiter) drainAndSleep(r api.DrainRequest) (err error) {
+	if w.drain, err = setDrain(w.inv, r); err != nil {
 		return err
 	}
-	if running, err := waiter.runningWork(drainFinalQueryTimeout); err == nil && len(running) > 0 {
-		inv.Note("still running on %s: %s; use --until-stopped to wait until that work has stopped", d.Node, strings.Join(running, ", "))
+	if err := sleepForWaitFlag(w.inv); err != nil || w.inv.Duration("wait") == 0 {
+		return err
+	}
+	if running, err := w.runningWork(drainFinalQueryTimeout); err == nil && len(running) > 0 {
+		w.inv.Note("still running on %s: %s; use --until-stopped to wait until that work has stopped", w.drain.Node, strings.Join(running, ", "))
 	}
 	return nil
 }
 
-// wait returns when no work runs any more, or with exit code 75 after --wait. It keeps polling
-// while the agent or Redis is unavailable.
-func (w *drainWaiter) wait() error {
-	limit := w.inv.Duration("wait")
-	end := time.Now().Add(limit)
-	shown := ""
+// drainUntilStopped drains as soon as that leaves every service an instance, and returns when no work runs any more.
+func (w *drainWaiter) drainUntilStopped(r api.DrainRequest) error {
+	err := w.poll("nothing was drained; bring another instance back first, or use `peer drain` without waiting", func() (string, error) {
+		names, err := w.lastInstances()
+		if len(names) == 0 {
+			return "", err
+		}
+		return "this host has the last instance in rotation of " + output.JoinTruncated(names) + ", and the others are drained or unhealthy", nil
+	})
+	if err != nil {
+		return err
+	}
+	if w.drain, err = setDrain(w.inv, r); err != nil {
+		return err
+	}
+	advice := "`peer locks` shows the holders; a leader or shard stops only when a better candidate is waiting: see `peer shards`"
+	if !w.drain.UntilReboot {
+		advice = "the drain stays in effect; " + advice
+	}
 	var running []string
-	for {
+	err = w.poll(advice, func() (string, error) {
 		var err error
-		running = w.stillHeld(running)
-		if len(running) == 0 {
+		if running = w.stillHeld(running); len(running) == 0 {
 			running, err = w.runningWork(drainQueryTimeout)
 		}
-		if err == nil && len(running) == 0 {
-			w.noteRemainingLocks()
-			return nil
+		switch {
+		case err != nil: // the agent or Redis may return
+			return fmt.Sprintf("cannot tell what still runs on %s: %v", w.drain.Node, err), nil
+		case len(running) > 0:
+			return fmt.Sprintf("still running on %s: %s", w.drain.Node, strings.Join(running, ", ")), nil
 		}
-		state := fmt.Sprintf("still running on %s: %s", w.drain.Node, strings.Join(running, ", "))
-		if err != nil {
-			state = fmt.Sprintf("cannot tell what still runs on %s: %v", w.drain.Node, err)
+		return "", nil
+	})
+	if err == nil && len(w.remaining) > 0 {
+		w.inv.Note("%s still holds %s: a drain does not wait for later holders, and stops a leader only if it was started with --yield-on-drain or --service",
+			w.drain.Node, output.JoinTruncated(w.remaining))
+	}
+	return err
+}
+
+// timeLeft returns what is left of --wait.
+func (w *drainWaiter) timeLeft() time.Duration {
+	if !w.inv.IsSet("wait") {
+		return math.MaxInt64 / 2 // callers add it to the time
+	}
+	return max(w.inv.Duration("wait")-time.Since(w.began), 0).Round(time.Millisecond)
+}
+
+// poll calls obstacle until it fails or returns "". After --wait it fails with exit code 75 and advice.
+func (w *drainWaiter) poll(advice string, obstacle func() (string, error)) error {
+	// Without a terminal, progress is printed only if the wait has no limit.
+	showsProgress := output.IsTerminal(w.inv.Stderr) || !w.inv.IsSet("wait")
+	shown := ""
+	for {
+		state, err := obstacle()
+		if err != nil || state == "" {
+			return err
 		}
-		pause := drainPollInterval
-		if w.inv.IsSet("wait") {
-			pause = min(pause, time.Until(end))
+		pause := min(drainPollInterval, w.timeLeft())
+		if pause == 0 {
+			return exit.WithCode(exit.Timeout, fmt.Errorf("drain: after %v, %s\n%s", w.inv.Duration("wait"), state, advice))
 		}
-		if pause <= 0 {
-			return exit.WithCode(exit.Timeout, fmt.Errorf(
-				"drain: after %v, %s\nthe drain stays in effect; an owner stops only when a better candidate is waiting: see `peer shards`", limit, state))
-		}
-		// Without a terminal, progress is printed only if the wait has no limit.
-		progress := output.IsTerminal(w.inv.Stderr) || !w.inv.IsSet("wait")
-		if progress && state != shown {
+		if showsProgress && state != shown {
 			w.inv.Note("%s", state)
 			shown = state
 		}
-		select {
-		case <-time.After(pause):
-		case <-w.inv.Done():
-			return w.inv.Err()
+		if !retry.Sleep(w.inv, pause) {
+			return context.Cause(w.inv)
 		}
 	}
 }
@@ -106,45 +144,27 @@ func (w *drainWaiter) stillHeld(names []string) []string {
 	defer c.Close()
 	return slices.DeleteFunc(names, func(name string) bool {
 		l, err := c.Lock(inv, name)
-		return err != nil || !w.holds(l)
+		return err != nil || !w.waitsFor(l)
 	})
 }
 
-// noteRemainingLocks names the work on a drained host that ignores drains: jobs, and leaders that do
-// not yield.
-func (w *drainWaiter) noteRemainingLocks() {
-	if w.drain.Service != "" {
-		return
-	}
-	inv, cancel := w.withTimeout(drainQueryTimeout)
-	defer cancel()
-	locks, err := listLocks(inv)
-	if code, _ := exit.CodeOf(err); err != nil && code != exit.Config { // without Redis there are no locks
-		w.inv.Note("cannot tell whether %s still holds other locks: %v", w.drain.Node, err)
-	}
-	var held []string
-	for _, l := range locks {
-		if w.holds(l) {
-			held = append(held, l.Name)
-		}
-	}
-	if len(held) > 0 {
-		w.inv.Note("%s still holds %s: a drain never stops a job, and stops a leader only if it was started with --yield-on-drain or --service",
-			w.drain.Node, output.JoinTruncated(held))
-	}
-}
-
-// holds reports whether the drained host holds l.
-func (w *drainWaiter) holds(l api.Lock) bool {
-	return slices.ContainsFunc(l.Holds(), func(h api.LockHold) bool { return h.Node == w.drain.Node })
+// waitsFor reports whether work that the drain waits for still runs under l.
+func (w *drainWaiter) waitsFor(l api.Lock) bool {
+	_, isElected := w.electionOf(l.Name)
+	return isElected && len(w.activeHolds(l)) > 0 || w.hasRecordedHold(l)
 }
 
 // withTimeout returns the invocation for one query.
 func (w *drainWaiter) withTimeout(timeout time.Duration) (*invocation, context.CancelFunc) {
-	call := *w.inv.Call
-	var cancel context.CancelFunc
-	call.Context, cancel = context.WithTimeout(w.inv, timeout)
-	return &invocation{&call, w.inv.locator}, cancel
+	ctx, cancel := context.WithTimeout(w.inv, timeout)
+	return w.inv.withContext(ctx), cancel
+}
+
+// withContext returns a copy of inv that ends with ctx.
+func (inv *invocation) withContext(ctx context.Context) *invocation {
+	call := *inv.Call
+	call.Context = ctx
+	return &invocation{&call, inv.locator}
 }
 
 func listLocks(inv *invocation) ([]api.Lock, error) {
@@ -170,6 +190,7 @@ func (w *drainWaiter) runningWork(timeout time.Duration) ([]string, error) {
 	var local []string // the elections with a candidate on the host
 	for _, election := range all.Elections {
 		if election.Plain { // a plain election (no shards, service or --yield-on-drain) ignores drains
+			w.plain[election.Name] = true
 			continue
 		}
 		if w.drain.Service != "" && election.Service != w.drain.Service {
@@ -180,29 +201,37 @@ func (w *drainWaiter) runningWork(timeout time.Duration) ([]string, error) {
 			local = append(local, election.Name)
 		}
 	}
-	if len(w.elections) == 0 {
+	isWholeHost := w.drain.Service == ""
+	if len(w.elections) == 0 && !isWholeHost {
 		return nil, nil
 	}
 	locks, err := listLocks(inv)
+	if code, _ := exit.CodeOf(err); code == exit.Config && len(w.elections) == 0 { // without Redis there are no locks
+		return nil, nil
+	}
+	if err == nil && isWholeHost && w.fences == nil {
+		err = w.recordHolds(inv, locks)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return w.heldLocks(locks, local), nil
 }
 
-// heldLocks returns the names of the election locks that the drained host holds. local lists the
+// heldLocks returns the names of the locks that the drain waits for. local lists the
 // elections with a candidate on that host. If such an election has no lock in locks at all, it may
 // use another Redis, so it is reported as possibly still running.
 func (w *drainWaiter) heldLocks(locks []api.Lock, local []string) (names []string) {
 	visible := map[string]bool{}
+	w.remaining = nil
 	for _, l := range locks {
-		election, ok := w.electionOf(l.Name)
-		if !ok {
-			continue
+		if election, ok := w.electionOf(l.Name); ok {
+			visible[election] = true
 		}
-		visible[election] = true
-		if w.holds(l) {
+		if w.waitsFor(l) {
 			names = append(names, l.Name)
+		} else if w.drain.Service == "" && len(w.activeHolds(l)) > 0 {
+			w.remaining = append(w.remaining, l.Name)
 		}
 	}
 	for _, election := range local {

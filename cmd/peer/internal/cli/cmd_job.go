@@ -1,15 +1,20 @@
 package cli
 
 import (
+	"context"
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/retry"
 )
 
 var jobDefaults = lockDefaults{connectWait: lockinfo.JobConnectWait, ttl: lockinfo.JobTTL, stopTimeout: runner.DefaultStopTimeout}
+
+// maxHeadStart is how long a job on a drained host lets the other hosts go first.
+const maxHeadStart = 10 * time.Second
 
 func jobCommand() *cmdline.Command {
 	return &cmdline.Command{
@@ -72,10 +77,15 @@ func runJob(inv *invocation) error {
 	job.IsJob = true
 	job.WaitForever = false
 	job.TimeoutExitCode = exit.OK
+	headStart := job.MinHold / 3
 	if runsOncePerTime {
 		if err := fitToInterval(inv, job, due.Interval()); err != nil {
 			return err
 		}
+		headStart = due.Interval() / 6
+	}
+	if inv.locator.HostIsDrained(inv) && !retry.Sleep(inv, min(headStart, maxHeadStart)) {
+		return context.Cause(inv)
 	}
 	return runner.Lock(inv, inv.locator, job)
 }

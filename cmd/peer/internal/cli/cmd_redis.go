@@ -94,8 +94,8 @@ replicas have caught up, and pauses all writes for a second or two while Sentine
 one. It fails if the new primary lacks a write. It also spares new locks the pause that
 follows a failover, or warns why it could not.
 
-On any host, the command warns if locks would stop without that host. With --until-safe, it
-first waits until they would not, and exits with status 75 if --wait runs out.
+On any host, the command exits with status 75 if locks would stop without that host. With
+--until-safe, it first waits until they would not, and changes nothing if --wait runs out.
 
 If peer's Redis user lacks the rights, pass an administrator's credentials in
 PEER_REDIS_USERNAME, PEER_REDIS_PASSWORD_FILE and PEER_REDIS_SENTINEL_PASSWORD_FILE.`,
@@ -162,10 +162,15 @@ func runRedisAdmin(inv *invocation, nextStep string, run func(context.Context, *
 	if err != nil {
 		return err
 	}
+	if inv.Duration("wait") < 0 {
+		return exit.Usagef("--wait cannot be negative")
+	}
 	cfg, err := redisAdminConfig(inv)
 	if err != nil {
 		return err
 	}
+	cfg.DryRun = inv.Bool("dry-run")
+	cfg.Wait = inv.Duration("wait")
 	isText := format.Kind == "table" || format.Kind == "wide"
 	say := func(text string) {
 		if isText {
@@ -224,9 +229,6 @@ func redisAdminContext(parent context.Context) (ctx context.Context, stop func()
 }
 
 func redisAdminConfig(inv *invocation) (redisadmin.Config, error) {
-	if inv.Duration("wait") < 0 {
-		return redisadmin.Config{}, exit.Usagef("--wait cannot be negative")
-	}
 	settings, err := agent.ReadConfigFor(inv.locator.Sources(), "redis")
 	inv.Warn(settings.Warnings("redis"))
 	r := settings.Redis
@@ -239,8 +241,8 @@ func redisAdminConfig(inv *invocation) (redisadmin.Config, error) {
 	paths := redisconn.Paths{Password: r.PasswordFile, SentinelPassword: r.SentinelPasswordFile, CA: r.TLS.CAFile, Cert: r.TLS.CertFile, Key: r.TLS.KeyFile}
 	cfg := redisadmin.Config{
 		Settings: redisconn.Settings{URL: r.URL, Username: r.Username, ServerName: r.TLS.ServerName, Files: &redisconn.Files{Paths: paths}},
-		Locks:    r.Client(), DryRun: inv.Bool("dry-run"), Wait: inv.Duration("wait"),
-		Lookup: net.DefaultResolver.LookupNetIP, Dial: new(net.Dialer).DialContext,
+		Locks:    r.Client(),
+		Lookup:   net.DefaultResolver.LookupNetIP, Dial: new(net.Dialer).DialContext,
 	}
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {

@@ -128,6 +128,11 @@ func (l *Locator) AgentKeyspace(ctx context.Context, timeout time.Duration) (key
 	return s.Locks.Backend.Keyspace, s.Node.Name
 }
 
+// HostIsDrained reports whether this host's agent answers, and says that the host is drained.
+func (l *Locator) HostIsDrained(ctx context.Context) bool {
+	return l.hostStatus(ctx, AgentStatusTimeout).Node.Draining
+}
+
 // hostStatus returns the status of this host's agent, or the zero value if it does not answer. Any local
 // user can listen at a TCP port, so TCP is used only if the user has chosen the agent explicitly.
 func (l *Locator) hostStatus(ctx context.Context, timeout time.Duration) api.Status {

@@ -113,6 +113,8 @@ type plan struct {
 	err      error  // a refusal; there are no changes then
 	primary  string
 	warnings []string
+	// needsThisHost is true if locks would stop without this host.
+	needsThisHost bool
 	// mustSave has the Sentinels that must save their settings before the command succeeds. A report shows
 	// only the settings in force, which an earlier run may have failed to save.
 	mustSave []node

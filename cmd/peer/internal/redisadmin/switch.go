@@ -11,18 +11,25 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/sentinelview"
 )
 
 // Switch makes sure that this host does not run the primary. With untilSafe, it first waits until locks would
-// keep working without this host.
+// keep working without this host. Otherwise it fails afterwards if they would not.
 func (a *Admin) Switch(ctx context.Context, untilSafe bool) (Result, error) {
 	a.want.untilSafe = untilSafe
 	sc := scope{servers: a.serversForSwitch(ctx), inspect: inspectForSwitch}
-	return a.reconcile(ctx, func(done []Change) plan {
+	var last plan
+	result, err := a.reconcile(ctx, func(done []Change) plan {
 		hasSwitched := slices.ContainsFunc(done, func(c Change) bool { return c.isSwitch })
-		return planSwitch(a.survey(ctx, sc), a.want, hasSwitched)
+		last = planSwitch(a.survey(ctx, sc), a.want, hasSwitched)
+		return last
 	})
+	if err == nil && last.needsThisHost && !a.cfg.DryRun {
+		err = exit.WithCode(exit.Timeout, errors.New("do not stop this host yet; with --until-safe, this command waits until you can"))
+	}
+	return result, err
 }
 
 // serversForSwitch returns a function that lists the replicas that are up, and where this host may run one.
@@ -101,7 +108,8 @@ func planSwitch(r report, want goal, hasSwitched bool) plan {
 		return p.stop(waitf("%s; `peer doctor` names what is missing", shortage))
 	}
 	if shortage != "" {
-		p.warn(shortage + ": do not stop this host yet; with --until-safe, this command waits until you can")
+		p.warn(shortage)
+		p.needsThisHost = !isHere || !r.isAllLocal() // a trial on one machine could never succeed
 	}
 	switch {
 	case !isHere:
