@@ -191,7 +191,7 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 			if err := c.refusal(); err != nil {
 				return a, sent, err
 			}
-			r.Servers = c.rules()
+			r.Follow(c.rules())
 		}
 		trusted := c.terms.trustedFor(r)
 		sent = lease.Now()

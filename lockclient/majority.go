@@ -116,7 +116,7 @@ func (c *Client) applyMajority(ctx context.Context, r *request, reply backend.Re
 	case err == nil && answer.Held:
 		c.terms.remember(answer.TermBegan)
 		err = c.checkConfirmed(reply)
-		if err != nil || r.Servers.Count == 0 || c.servers.isReviewed(answer, reply) {
+		if err != nil || r.Servers == 0 || c.servers.isReviewed(answer, reply) {
 			return err
 		}
 		term, err = c.confirmTerm(ctx)

@@ -63,7 +63,7 @@ func (c *Client) resume(ctx context.Context, name, secret string) (*Lock, error)
 	defer c.store.tasks.End()
 	r := &request{began: time.Now(), name: name, wake: make(chan struct{}, 1)}
 	r.Keys = script.KeysOf(c.cfg.Prefix, name)
-	r.Servers = c.rules()
+	r.Follow(c.rules())
 	Resumable(secret)(r)
 	r.ID = c.newRequestID(r.resumeTag)
 	c.requests.add(r)

@@ -75,7 +75,7 @@ func TestMajorityModelMatchesTheRealLuaScripts(t *testing.T) {
 const newFence = 100
 
 func (r trioReplay) request(client int8) *script.Request {
-	return &script.Request{Keys: r.keys, ID: fmt.Sprint("n/", client), Meta: traceMeta, TTL: trioTTL * trioTick, Limit: r.limit, Servers: trio}
+	return &script.Request{Keys: r.keys, ID: fmt.Sprint("n/", client), Meta: traceMeta, TTL: trioTTL * trioTick, Limit: r.limit, Servers: trio.Count}
 }
 
 func (r trioReplay) do(args ...any) any {

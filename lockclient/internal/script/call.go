@@ -42,7 +42,8 @@ type Request struct {
 	Limit int           // how many may hold the lock together, or Exclusive or Unlimited
 
 	// Servers is zero unless the request must wait for a new primary. See acquireterm.lua.
-	Servers Servers
+	Servers        int
+	AssumesServers bool // see Servers.Assumed
 	// Trusted is set if the caller has found that term old enough, and checks afterwards that the server is
 	// unchanged. See acquiretrusted.lua.
 	Trusted *TermRef
@@ -121,10 +122,10 @@ func (r *Request) acquireCall(ticket uint64, repeated bool, n Notify, minUptime 
 		}
 		return c
 	}
-	if r.Servers.Count > 0 {
+	if r.Servers > 0 {
 		keys := append(r.Keys.all[:], TermKey(r.Keys.prefix), r.tombstoneKey())
 		return acquireTerm.call(&r.Keys, keys, r.ID, r.TTL.Milliseconds(), r.Meta, string(b), minUptime.Milliseconds(), r.HandedOver,
-			r.Servers.Count, r.Servers.Assumed)
+			r.Servers, r.AssumesServers)
 	}
 	script := acquire
 	if minUptime > 0 {
@@ -166,7 +167,7 @@ const tombstoneLifetime = 3 * time.Minute
 // needsTombstone reports whether an acquisition of r may reach Redis after r has ended. An acquisition
 // that waits for replicas does not share its connection with the withdrawal, so nothing keeps the two in
 // order.
-func (r *Request) needsTombstone() bool { return r.Unanswered && r.Servers.Count > 0 }
+func (r *Request) needsTombstone() bool { return r.Unanswered && r.Servers > 0 }
 
 func (r *Request) tombstoneKey() string { return r.Keys.prefix + "withdrawn:" + r.ID }
 
@@ -188,11 +189,11 @@ func (r *Request) Keep(atLeast time.Duration) Call {
 
 // extend returns the call of e, with its guard if r needs that.
 func (r *Request) extend(e extension, keys []any, args ...any) Call {
-	if !r.Servers.Assumed {
+	if !r.AssumesServers {
 		return e.plain.call(&r.Keys, keys, args...)
 	}
 	keys = append(slices.Clip(keys), TermKey(r.Keys.prefix))
-	return e.guarded.call(&r.Keys, keys, append(args, r.Servers.Count)...)
+	return e.guarded.call(&r.Keys, keys, append(args, r.Servers)...)
 }
 
 // MaxHeartbeatWaiters is the maximum number of waiters in one Heartbeat: a script's arguments are

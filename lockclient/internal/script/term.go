@@ -20,6 +20,12 @@ type Servers struct {
 	Assumed bool // the user has not stated it, so there may be more
 }
 
+// Follow makes r keep to the rules for s.
+func (r *Request) Follow(s Servers) {
+	r.Servers = s.Count
+	r.AssumesServers = s.Assumed
+}
+
 // A TermQuery makes the calls of term.lua for one client. See DecodeTerm.
 type TermQuery struct {
 	Prefix  string
