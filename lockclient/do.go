@@ -46,7 +46,10 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 	for _, o := range opts {
 		o(&retryState)
 	}
-	opts = append(slices.Clip(opts), OnRetry(retryState.reportRetry), func(r *request) { r.lastRetryErr = retryState.lastRetryErr })
+	opts = append(slices.Clip(opts), OnRetry(retryState.reportRetry), func(r *request) {
+		r.lastRetryErr = retryState.lastRetryErr
+		r.holderMeta.Command = leaderPrefix + r.holderMeta.Command
+	})
 	for attempt := 0; ; attempt++ {
 		l, err := c.Acquire(ctx, name, opts...)
 		if err != nil {
@@ -105,3 +108,6 @@ func (l *Lock) releaseAfterRun(ctx context.Context) error {
 	}
 	return l.Release(ctx)
 }
+
+// leaderPrefix marks the command of a holder that keeps its lock for good, so that `peer drain` does not wait for it.
+const leaderPrefix = "leader: "

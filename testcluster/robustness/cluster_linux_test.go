@@ -135,7 +135,7 @@ func (c *cluster) startWork(h *host, witness string, plan Plan, r *rand.Rand) {
 	leader := command(Leader, fmt.Sprintf("elect --restart --ttl %v --stop-timeout 2s --service db --port %d %s", TTL, leaderPort, Leader), "24h 1 0")
 	leader.env = append(leader.env, "PEER_PORT="+strconv.Itoa(leaderPort))
 	h.supervise(leader, every(time.Second))
-	shards := fmt.Sprintf("elect --restart --ttl %v --shards %d --service mail --port %d %s", TTL, len(ShardLocks()), shardPort, Shards)
+	shards := fmt.Sprintf("elect --restart --ttl %v --stop-timeout 5s --shards %d --service mail --port %d %s", TTL, len(ShardLocks()), shardPort, Shards)
 	h.supervise(command(Shards, shards, "24h 1 0"), every(time.Second))
 
 	irregularly := func() time.Duration { return time.Second + rand.N(2*time.Second) }

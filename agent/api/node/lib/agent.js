@@ -116,7 +116,7 @@ class Agent {
   /** @param {string} name @param {...(api.LeadOptions | api.Work<unknown>)} args @returns {Promise<void>} */
   async lead(name, ...args) {
     const [options, work] = optionsAndWork("lead", args, "ttl", "atMost", "signal");
-    return lead(new Waiter(this.#transport, name, options), work);
+    return lead(new Waiter(this.#transport, name, options).asLeader(), work);
   }
 
   /** @param {string | undefined} service @param {api.PickOptions} options @returns {Promise<api.Peer[]>} */

@@ -50,6 +50,12 @@ class Waiter {
     };
   }
 
+  /** @returns {this} with its holder marked as a leader, for which a drain does not wait */
+  asLeader() {
+    this.#fields.command = `leader: ${this.#fields.command}`;
+    return this;
+  }
+
   /** @returns {Promise<Lease>} a lease that is held; it asks again if a grant expires before it is read */
   async acquire() {
     const end = now() + this.#wait;

@@ -187,7 +187,7 @@ class Agent:
         stop = stop or threading.Event()
         campaign = Campaign(name)
         while not stop.is_set():
-            lock = Lock(Waiter(self._transport, name, None, ttl, at_most=at_most, stopped=stop.is_set))
+            lock = Lock(Waiter(self._transport, name, None, ttl, at_most=at_most, stopped=stop.is_set).as_leader())
             try:
                 with lock:
                     campaign.won()

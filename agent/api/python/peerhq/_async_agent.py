@@ -171,6 +171,8 @@ class AsyncAgent:
         async def term(lock: AsyncLock) -> None:
             nonlocal finished
             finished = False
+            if isinstance(lock, AsyncLock):  # a subclass may return a stand-in
+                lock._waiter.as_leader()
             async with lock:
                 campaign.won()
                 try:

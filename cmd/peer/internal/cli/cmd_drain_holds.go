@@ -8,9 +8,13 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/peerhq/peer/agent/api"
 )
+
+// leaderPrefix begins the command of a holder under Python's or Node's lead, or lockclient's Elect.
+const leaderPrefix = "leader: "
 
 // recordHolds notes the holds among locks that a drain of the whole host waits for: those of jobs, commands
 // and programs. Later holds do not count, because a busy worker always has one.
@@ -26,7 +30,9 @@ func (w *drainWaiter) recordHolds(inv *invocation, locks []api.Lock) error {
 		if _, ok := w.electionOf(l.Name); ok || w.plain[l.Name] || l.Name == inv.Environ.Get("PEER_LOCK_NAME") {
 			continue
 		}
-		holds := slices.DeleteFunc(w.activeHolds(l), func(h api.LockHold) bool { return slices.Contains(enclosing, cmp.Or(h.HostPID, h.PID)) })
+		holds := slices.DeleteFunc(w.activeHolds(l), func(h api.LockHold) bool {
+			return slices.Contains(enclosing, cmp.Or(h.HostPID, h.PID)) || strings.HasPrefix(h.Command, leaderPrefix)
+		})
 		if len(holds) == 0 {
 			continue
 		}
