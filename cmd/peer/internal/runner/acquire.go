@@ -73,8 +73,7 @@ func (a *Attempt) acquireOnce(ctx context.Context, o locker.Observer) (locker.Ho
 		return held, err
 	}
 	if err := a.refuseRepeat(ctx, held); err != nil {
-		a.releaseUnused(held)
-		return nil, err
+		return nil, a.releaseLate(held, err)
 	}
 	if err := keepAtLeast(ctx, held, a.spec.MinHold); err != nil {
 		a.releaseUnused(held)

@@ -58,6 +58,16 @@ func (a *Attempt) refuseRepeat(ctx context.Context, held locker.Hold) error {
 	return exit.WithCode(s.TimeoutExitCode, fmt.Errorf("%w, and %s has run it meanwhile", reason, missed.Node))
 }
 
+// releaseLate releases held, which refuseRepeat has refused, and returns the error to end with. A skip is no
+// success if the lock stays taken, because all hosts may then skip the next run too.
+func (a *Attempt) releaseLate(held locker.Hold, refusal error) error {
+	err := a.locks.Release(held) // no minimum hold time is stored yet
+	if code, _ := exit.CodeOf(refusal); err == nil || code != exit.OK {
+		return refusal
+	}
+	return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: %w, and it may stay taken until it expires: %s", a.spec.Out.Name, errLate, err.Error()))
+}
+
 // runThatKeptTheLock returns a run whose --at-least has ended within the time late before the
 // present grant, or nil. It compares only times of the clock of Redis.
 func (a *Attempt) runThatKeptTheLock(ctx context.Context, late time.Duration) (*api.Run, error) {

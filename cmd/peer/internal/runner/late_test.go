@@ -4,6 +4,7 @@ package runner
 
 import (
 	"context"
+	"errors"
 	"io"
 	"testing"
 	"testing/synctest"
@@ -19,9 +20,10 @@ import (
 // A lateLocker grants the lock after a delay, and has a history.
 type lateLocker struct {
 	locker.Locker
-	delay    time.Duration
-	runs     []api.Run
-	released int
+	delay      time.Duration
+	runs       []api.Run
+	released   int
+	releaseErr error
 }
 
 type keptHold struct{ locker.Hold }
@@ -43,7 +45,7 @@ func (*lateLocker) ConfirmHistory(context.Context, locker.Hold, lockclient.RunKi
 
 func (l *lateLocker) Release(locker.Hold) error {
 	l.released++
-	return nil
+	return l.releaseErr
 }
 
 func TestDelayedHostSkipsAJobThatAnotherHostAlreadyRan(t *testing.T) {
@@ -83,6 +85,23 @@ func TestDelayedHostSkipsAJobThatAnotherHostAlreadyRan(t *testing.T) {
 					t.Errorf("the attempt ended with status %d (error: %v) and %d lock releases, want status %d, with one release only if that status is nonzero", code, err, locks.released, tt.code)
 				}
 			})
+		})
+	}
+}
+
+func TestLateSkipFailsIfItLeavesTheLockTaken(t *testing.T) {
+	for want, releaseErr := range map[int]error{exit.OK: nil, exit.Unavailable: errors.New("no majority")} {
+		synctest.Test(t, func(t *testing.T) {
+			spec := &Spec{
+				Request: locker.Request{Name: "job"}, Began: time.Now(), MinHold: 30 * time.Second, ConnectWait: time.Minute,
+				Out: &output.Printer{Name: "lock", Stderr: io.Discard},
+			}
+			other := api.Run{Name: "job", Node: "b", Started: time.Now()}
+			locks := &lateLocker{delay: 42 * time.Second, runs: []api.Run{other}, releaseErr: releaseErr}
+			_, err := NewAttempt(spec, locks).Acquire(t.Context(), nil)
+			if code, _ := exit.CodeOf(err); code != want || locks.released != 1 {
+				t.Errorf("if the release returns %v, the status is %d (%v) after %d releases, want %d after one", releaseErr, code, err, locks.released, want)
+			}
 		})
 	}
 }
