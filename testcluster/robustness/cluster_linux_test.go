@@ -62,7 +62,8 @@ func startCluster(t *testing.T, plan Plan, r *rand.Rand) *cluster {
 		c.startWork(h, witness, plan, r)
 	}
 	c.tasks.Go(c.observe)
-	if problem := await(time.Minute, time.Second, func() string { return c.idleWork(0) }); problem != "" {
+	// Each host must win the polled lock once. That is left to chance, and one minute is not always enough.
+	if problem := await(3*time.Minute, time.Second, func() string { return c.idleWork(0) }); problem != "" {
 		t.Fatal("before any fault,", problem)
 	}
 	return c
