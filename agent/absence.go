@@ -8,8 +8,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/absence"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/hint"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/hint"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // notReturnedWarnings warns about the hosts that have stayed away after a clean stop. The text has

@@ -7,7 +7,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // Every write is visible to a read that immediately follows it.

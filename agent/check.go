@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/config"
-	"github.com/peerhq/peer/internal/checks"
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/app/checks"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 // CheckConfig configures a health check of a service. Exactly one of HTTP, TCP, GRPC and TTL

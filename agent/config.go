@@ -21,8 +21,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/registry"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/secret"
 	"github.com/peerhq/peer/lockclient"
 )
 

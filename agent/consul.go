@@ -10,8 +10,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/describe"
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/base/naming"
 )
 
 // ConsulConfig configures the server for Consul's API.

@@ -16,8 +16,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/selector"
 )
 

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/expected"
 	"github.com/peerhq/peer/agent/internal/registry"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -18,8 +18,8 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/outlier"
-	"github.com/peerhq/peer/testcluster/seeds"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/seeds"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // FuzzBodies sends arbitrary bodies to the routes that accept a body. The agent must respond, treat

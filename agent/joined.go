@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // requireJoined returns nil if this agent knows the cluster, or else an *api.Problem of kind

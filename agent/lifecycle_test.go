@@ -13,9 +13,9 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // killFixture is an agent with three clients: one has a lease, one holds a lock through a stream,

@@ -21,9 +21,9 @@ import (
 	"github.com/peerhq/peer/agent/internal/login"
 	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/describe"
-	"github.com/peerhq/peer/internal/lockinfo"
-	"github.com/peerhq/peer/internal/scanning"
+	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/scanning"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // A client can record runs only under its own lease. Every agent shows them, even one with

@@ -6,7 +6,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // If a lock request has no PID, the agent uses the PID that the kernel reports for the Unix socket.

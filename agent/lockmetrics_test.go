@@ -15,9 +15,9 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // metricValue returns the value of a series from metrics in the Prometheus text format.

@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 )
 
 // newMetrics returns a registry with all metrics of the agent. The number of time series is

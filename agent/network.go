@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/base/neterr"
 )
 
 // networkPollInterval is how often WaitForNetwork checks the addresses.

@@ -4,7 +4,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/internal/config"
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/base/naming"
 )
 
 // optionName names the setting at path in a message: by its field in a Go program.

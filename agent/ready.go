@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/app/checks"
 )
 
 // firstProbeWait is how long after a restart the first probes may delay readiness. It is twice a

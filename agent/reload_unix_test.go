@@ -20,8 +20,8 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/config"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // statusAsGroupMember sends an invalid request as another user, who is in the group 61003,

@@ -12,8 +12,8 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/seeds"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/seeds"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // writeConfigFiles puts files into a new directory and returns the path of peer.yaml.

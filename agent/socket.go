@@ -18,10 +18,10 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/neterr"
-	"github.com/peerhq/peer/internal/restart"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/neterr"
+	"github.com/peerhq/peer/internal/base/restart"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 // SocketAuto is the default http.socket of `peer agent`. It selects peer.sock in the first

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // closedSocketWarnings warns if a directory keeps the members of an access group from the socket. They

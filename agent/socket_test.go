@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/internal/restart"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/base/restart"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func TestAgentTouchesItsAliveFile(t *testing.T) {

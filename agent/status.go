@@ -16,9 +16,9 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/checks"
-	"github.com/peerhq/peer/internal/scanning"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/app/checks"
+	"github.com/peerhq/peer/internal/base/scanning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // monitor reads the state of the agent's other components, for the status, readiness checks,

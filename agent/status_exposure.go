@@ -2,7 +2,7 @@ package agent
 
 import (
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // exposureWarnings says what http.insecure allows other hosts to do. addr is the endpoint's TCP

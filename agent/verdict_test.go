@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/feed"
 	"github.com/peerhq/peer/agent/internal/web"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/warning"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/base/warning"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 var noon = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/address"
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/neterr"
 )
 
 const (

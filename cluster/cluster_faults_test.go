@@ -15,9 +15,9 @@ import (
 
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/cluster/internal/core"
-	"github.com/peerhq/peer/testcluster/memfs"
-	"github.com/peerhq/peer/testcluster/memnet"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/memfs"
+	"github.com/peerhq/peer/internal/testkit/memnet"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 func forgetAfter(d time.Duration) func(*cluster.Config) {

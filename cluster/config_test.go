@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/testcluster/memfs"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/memfs"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func TestKeyFileIsEnoughToJoinEncryptedCluster(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/wire"
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 // A push/pull transfers members, metadata and heartbeats.

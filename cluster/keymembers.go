@@ -10,7 +10,7 @@ import (
 
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/keys"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // newKeyring returns a keyring with the keys in Config.

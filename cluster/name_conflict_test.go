@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/testcluster/memfs"
-	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/internal/testkit/memfs"
+	"github.com/peerhq/peer/internal/testkit/memnet"
 )
 
 func clock(ahead time.Duration) func(*cluster.Config) {

@@ -7,7 +7,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/peerhq/peer/cluster/internal/text"
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 // wantErr checks that err contains each "|"-separated part of want, or that err is nil if want is

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/testcluster/memnet"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/memnet"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // Reach tests each protocol and direction separately, and reports exactly which paths work.

@@ -22,8 +22,8 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/testcluster/memnet"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/memnet"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // memberlist's message types, for building forged messages.

@@ -21,7 +21,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/probe"
 	"github.com/peerhq/peer/cluster/internal/userevent"
 	"github.com/peerhq/peer/cluster/internal/wire"
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 // The tests of this file send forged frames to an offline cluster.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/testcluster/memfs"
+	"github.com/peerhq/peer/internal/testkit/memfs"
 )
 
 // deadSeed is the index of an address at which no member runs.

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/testcluster/memfs"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/memfs"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // dataDirWarning returns p's warning about its data directory.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/datadir"
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // Warning is a problem that an operator should know, and how to fix it.

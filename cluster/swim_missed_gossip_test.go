@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/memnet"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/memnet"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // Some members miss the gossip about a newcomer during a UDP outage that is too short to trigger

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/core"
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // unconnectedAfter is how long a partner must stay alive but unreachable to cause a warning. It covers

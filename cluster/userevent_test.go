@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // A member that joins within a minute of an event still receives the event, along with its age.

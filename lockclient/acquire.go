@@ -7,9 +7,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/peerhq/peer/internal/advisory"
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/rideout"
+	"github.com/peerhq/peer/internal/base/advisory"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/rideout"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/lease"
 	"github.com/peerhq/peer/lockclient/internal/script"

@@ -6,10 +6,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // When a wait times out, the error says whether the lock was held or Redis was unresponsive.

@@ -6,8 +6,8 @@ import (
 	"context"
 	"testing"
 
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // An uncontended Acquire and Release stay within an allocation limit, of which the pipeline with the

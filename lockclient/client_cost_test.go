@@ -14,10 +14,10 @@ import (
 
 	"github.com/alicebob/miniredis/v2/server"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // A heartbeat for many waiters takes several calls. Even with a slow Redis, the client sends only

@@ -11,10 +11,10 @@ import (
 
 	"github.com/alicebob/miniredis/v2/server"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // With 64 idle waiters, the request rate, the Redis command rate and the connection count stay low.

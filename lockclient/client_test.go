@@ -8,10 +8,10 @@ import (
 
 	"github.com/alicebob/miniredis/v2"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // inEveryEnv runs f in a bubble, against a real Redis, and against the embedded Redis over

@@ -17,9 +17,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/redis/go-redis/v9"
 
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/redisconn"
-	"github.com/peerhq/peer/internal/segment"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/redisconn"
+	"github.com/peerhq/peer/internal/base/segment"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 func TestIgnoredFieldsAreLogged(t *testing.T) {

@@ -14,10 +14,10 @@ import (
 
 	"github.com/alicebob/miniredis/v2/server"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // Redis returns an error for three seconds. The holder always keeps its lock, and the table says

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/peerhq/peer/internal/advisory"
+	"github.com/peerhq/peer/internal/base/advisory"
 	"github.com/peerhq/peer/lockclient/internal/failover"
 )
 

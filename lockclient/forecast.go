@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/failover"
 	"github.com/peerhq/peer/lockclient/internal/script"

@@ -7,7 +7,7 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/peerhq/peer/internal/redisconn"
+	"github.com/peerhq/peer/internal/base/redisconn"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/peerhq/peer/internal/scanning"
+	"github.com/peerhq/peer/internal/base/scanning"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )

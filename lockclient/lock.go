@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/peerhq/peer/internal/rideout"
+	"github.com/peerhq/peer/internal/base/rideout"
 	"github.com/peerhq/peer/lockclient/internal/lease"
 )
 

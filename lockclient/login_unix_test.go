@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/peerhq/peer/internal/testkit/memnet"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/memnet"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // Opening the pipe a second time would block for good, because its writer has gone.

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // Full syncs begin before a grant, or during its WAIT. The grant counts only if enough replicas have

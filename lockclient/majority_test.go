@@ -15,10 +15,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/redis/go-redis/v9"
 
-	"github.com/peerhq/peer/internal/advisory"
+	"github.com/peerhq/peer/internal/base/advisory"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // A fakePrimary gives the embedded Redis a replication id and replicas.

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/peerhq/peer/internal/rideout"
+	"github.com/peerhq/peer/internal/base/rideout"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )

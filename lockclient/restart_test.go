@@ -11,9 +11,9 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // Acquire fails promptly while Redis restarts, and succeeds as soon as Redis is back.

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/peerhq/peer/internal/rideout"
+	"github.com/peerhq/peer/internal/base/rideout"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 	"github.com/peerhq/peer/lockclient/internal/task"

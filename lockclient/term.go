@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	slowtest "github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/selector"
-	slowtest "github.com/peerhq/peer/testcluster/slow"
 )
 
 // Random operations run under each policy. A selected peer must be in the current set, pass the

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	tier "github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/selector"
-	tier "github.com/peerhq/peer/testcluster/slow"
 )
 
 func TestCursorStaysFairWhilePeersChange(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	slowtest "github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/selector"
-	slowtest "github.com/peerhq/peer/testcluster/slow"
 )
 
 // A trial is half a minute of requests from 30 clients to ten servers in virtual

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	slowtest "github.com/peerhq/peer/testcluster/slow"
+	slowtest "github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // quality measures how fair a rotation is under churn.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/peerhq/peer/selector"
 
-	slowtest "github.com/peerhq/peer/testcluster/slow"
+	slowtest "github.com/peerhq/peer/internal/testkit/slow"
 )
 
 func itself(id string) string { return id }

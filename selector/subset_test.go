@@ -9,7 +9,7 @@ import (
 
 	"github.com/peerhq/peer/selector"
 
-	slowtest "github.com/peerhq/peer/testcluster/slow"
+	slowtest "github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // subsets returns how many clients each peer has, and the set of client-peer pairs.

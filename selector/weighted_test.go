@@ -10,7 +10,7 @@ import (
 
 	"github.com/peerhq/peer/selector"
 
-	slowtest "github.com/peerhq/peer/testcluster/slow"
+	slowtest "github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // backend is a peer with every attribute that a selector can use.

@@ -12,8 +12,8 @@
 //	}
 //
 // A scenario is written once against a [World], which is a test environment: virtual time, loopback,
-// or real binaries. The packages memnet, memfs and testredis provide the network, disk and Redis, and
-// do not link the agent. Only tests import these packages.
+// or real binaries. The packages in internal/testkit provide the network, disk and Redis, and do not
+// link the agent. Only tests import these packages.
 //
 // # Faults
 //

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // A LAN is the network of [Namespaces] without its agents and its Redis, for a test that starts all

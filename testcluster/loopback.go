@@ -11,8 +11,8 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/testenv"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // Loopback runs a test scenario in real time in this process: real agents on free ports of

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/internal/testkit/memnet"
 )
 
 // BlockUDP drops all UDP packets between hosts, until Heal. TCP still works.

@@ -10,8 +10,8 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/memfs"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/memfs"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // A World is the test environment in which a scenario starts agents and injects faults. It observes

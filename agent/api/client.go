@@ -10,7 +10,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/base/naming"
 )
 
 // Client sends requests to one agent. It is safe for concurrent use. An idle Client has

@@ -7,8 +7,8 @@ import (
 	"os"
 	"sync"
 
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 // Credentials contains the paths of the files with a client's credentials. The zero

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/seeds"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/seeds"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func streamOf(text string) http.HandlerFunc {

@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/peerhq/peer/internal/sockdiag"
+	"github.com/peerhq/peer/internal/base/sockdiag"
 )
 
 // dialWithOwner connects to addr. For a loopback connection it also returns the uid

@@ -20,7 +20,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // The user IDs for these tests. Most systems have a daemon user, and a group with the same ID.

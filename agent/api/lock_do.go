@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/base/restart"
 )
 
 // releaseTimeout bounds one request to release a lock. It outlasts the 7 s for which the agent may wait

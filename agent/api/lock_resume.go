@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 // ClientUnix is HoldEvent.Client for a connection to the unix socket.

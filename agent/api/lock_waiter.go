@@ -9,9 +9,9 @@ import (
 	"os"
 	"time"
 
-	"github.com/peerhq/peer/internal/neterr"
-	"github.com/peerhq/peer/internal/restart"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/neterr"
+	"github.com/peerhq/peer/internal/base/restart"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 const (

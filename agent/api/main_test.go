@@ -3,7 +3,7 @@ package api_test
 import (
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func TestMain(m *testing.M) {

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/base/restart"
 )
 
 var programStart = time.Now()

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/restart"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/base/restart"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func TestFirstCallWaitsForARestartingAgent(t *testing.T) {

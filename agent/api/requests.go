@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/peerhq/peer/internal/scanning"
+	"github.com/peerhq/peer/internal/base/scanning"
 )
 
 // joinExtra is how much longer than other requests a join may take: it dials other hosts.

@@ -16,8 +16,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/peerhq/peer/internal/neterr"
-	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/base/neterr"
+	"github.com/peerhq/peer/internal/base/restart"
 )
 
 // SocketHeader is the header of every answer over TCP with the path of the agent's unix

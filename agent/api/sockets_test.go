@@ -16,7 +16,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func TestSocketDirsWithoutHomeOrRuntimeDir(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"os"
 	"strings"
 
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/neterr"
 )
 
 // UnreachableError means that no agent answers at Addr, or that something else does. Its

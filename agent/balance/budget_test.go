@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/balance"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 func TestRetryBudgetLimitsRetriesAndRefills(t *testing.T) {

@@ -11,9 +11,9 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/selector"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // runsWeb configures an agent to announce the service web.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/base/restart"
 	"github.com/peerhq/peer/selector"
 )
 

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/selector"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 type roundTripper func(*http.Request) (*http.Response, error)

@@ -14,7 +14,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
-	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/internal/testkit/memnet"
 )
 
 // fakeAgent serves an agent's API for one service, web, and injects the faults that a test asks

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/scanning"
+	"github.com/peerhq/peer/internal/base/scanning"
 )
 
 // A follower holds the state of the goroutine that long-polls the local agent. It applies each

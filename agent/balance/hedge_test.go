@@ -10,9 +10,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/selector"
 	"github.com/peerhq/peer/testcluster/sim"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // When 1.5% of requests are randomly delayed by 200 ms, hedging removes that delay from p99 at a

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/balance"
-	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/internal/testkit/memnet"
 )
 
 // Peer a suffers a fault while serving requests that take a minute. If its host is down, the

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/selector"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // The Transport reports each peer's failures and latencies to the selector.

@@ -14,10 +14,10 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/selector"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // busyWeb is a cluster of six hosts. Each runs an instance of web and also sends requests to web.

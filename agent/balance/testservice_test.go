@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/selector"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // testService is a service with scripted peers, and a client for it.

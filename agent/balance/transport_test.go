@@ -17,8 +17,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/selector"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 func TestTransportSpreadsRequestsRoundRobin(t *testing.T) {

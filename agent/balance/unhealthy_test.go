@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/selector"
 	"github.com/peerhq/peer/testcluster/sim"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // simulate simulates 30 programs that send requests through Transports with policy p, and returns

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/base/naming"
 	"github.com/peerhq/peer/selector"
 )
 

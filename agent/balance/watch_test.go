@@ -15,8 +15,8 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/selector"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 func expect(t testing.TB, when, got, want string) {

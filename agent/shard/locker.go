@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/lockclient"
 )
 

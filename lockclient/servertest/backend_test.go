@@ -16,10 +16,10 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // useAll exercises the lock operations with two clients of the same Redis.

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // Each mistake is made in real servers and Sentinels, must show in Examine's forecast, and is undone.

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // An idle client detects that Redis is a read-only replica, and notices when it is promoted.

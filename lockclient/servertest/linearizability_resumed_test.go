@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // A proxyHolder holds locks like an agent's client: through lock clients that may be stopped,

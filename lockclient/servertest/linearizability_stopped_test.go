@@ -13,10 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // contenderTTL is the TTL of the contenders' locks.

@@ -16,9 +16,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // A trio is the deployment for which Config.MajorityOf is made: three hosts with one Redis each, on a

@@ -14,9 +14,9 @@ import (
 
 	"github.com/anishathalye/porcupine"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A failoverSet is three processes: a primary, its replica, and the Sentinel that promotes the

@@ -11,10 +11,10 @@ import (
 
 	"github.com/alicebob/miniredis/v2/server"
 
+	"github.com/peerhq/peer/internal/testkit/memnet"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/memnet"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // A sentinelEnv has two servers that both grant locks, and three fake Sentinels whose replies the

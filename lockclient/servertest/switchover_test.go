@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // A movableAddress forwards to the current primary, like a proxy, virtual IP or DNS name. Existing

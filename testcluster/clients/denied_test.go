@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // confine makes drivers run in new namespaces, after the shell command setUp, in which $0 is peer. They

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // startDevWithSocket starts peer dev on a free port, and returns the socket that this port names.

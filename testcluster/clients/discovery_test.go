@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func (p *process) expectServices() {

@@ -20,8 +20,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/retry"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/base/retry"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // driverVariable is the environment variable that makes this test binary act as the Go driver.

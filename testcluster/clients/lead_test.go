@@ -6,7 +6,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func (h *host) forceRelease(name string) {

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // The drivers' command "limited" takes the lock "demo" with a limit. Its CALL is lock, lead or forget,

@@ -5,7 +5,7 @@ package clients_test
 import (
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 func TestPythonClientWorksInAMultiprocessingPool(t *testing.T) {

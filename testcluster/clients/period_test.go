@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // editProgram applies h.pageEdits to a guide's program, and changes a scheduler's period to testPeriod.

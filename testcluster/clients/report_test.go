@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/retry"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/base/retry"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 var guides = []string{"python", "node"}

@@ -13,8 +13,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func TestPythonClientWorksUnderWSGIServers(t *testing.T) {

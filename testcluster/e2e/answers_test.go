@@ -11,8 +11,8 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // handle runs a handler for the named event on n until stop is called. The handler responds after

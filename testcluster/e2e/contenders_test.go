@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // contenders run peer lock again and again on each host: half of them directly, half through

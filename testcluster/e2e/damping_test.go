@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 const dampingConsulAddr = "127.0.0.1:8500"

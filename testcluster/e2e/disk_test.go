@@ -13,9 +13,9 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/testkit/memfs"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/memfs"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 func contains(s, part string) bool { return strings.Contains(strings.ToLower(s), part) }

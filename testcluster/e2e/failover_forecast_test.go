@@ -16,8 +16,8 @@ import (
 	"github.com/alicebob/miniredis/v2/server"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // startSentinels starts three simulated Sentinels that monitor primary, and returns their URL. While

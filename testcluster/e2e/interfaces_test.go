@@ -2,8 +2,8 @@ package e2e
 
 import (
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/testcluster/memfs"
-	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/internal/testkit/memfs"
+	"github.com/peerhq/peer/internal/testkit/memnet"
 )
 
 var (

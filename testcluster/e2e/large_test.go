@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // TestLargeClusterSurvivesLoadAndFaults runs the operations that are expensive at scale on real agents, each in its own

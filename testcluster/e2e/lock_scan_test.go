@@ -8,8 +8,8 @@ import (
 
 	"github.com/alicebob/miniredis/v2/server"
 
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 func TestOnlyListsOfLocksScanInLargeSteps(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // majorityLimit is how long dead hosts may stay in rotation when most hosts lose power. A survivor

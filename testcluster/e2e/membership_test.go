@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 func TestJoinIsSeenByAllWithinASecond(t *testing.T) {

@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // namespaceOf returns the name of n's network namespace, from "ip netns exec NAME".

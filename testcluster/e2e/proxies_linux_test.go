@@ -17,10 +17,10 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/balance"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // The application's response times.

@@ -14,9 +14,9 @@ import (
 
 	"golang.org/x/net/websocket"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // An idle WebSocket outlasts the timeout for ordinary requests, but only with the lines of the

@@ -8,9 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 type (

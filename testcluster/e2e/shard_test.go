@@ -18,11 +18,11 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/shard"
-	"github.com/peerhq/peer/internal/elector/rules"
+	"github.com/peerhq/peer/internal/app/elector/rules"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 const shardTTL = 3 * time.Second

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // TestSoakOfProcessesConvergesUnderRandomFaults runs TestSoakConvergesWithoutLeaksUnderRandomFaults with real binaries for the duration in PEER_TEST_SOAK. It also

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/internal/testkit/memnet"
 )
 
 const gossipPort = 7946

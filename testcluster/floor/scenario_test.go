@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/testcluster/memnet"
+	"github.com/peerhq/peer/internal/testkit/memnet"
 )
 
 // outage is the minimum duration of a pause or a partition.

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/elector"
-	"github.com/peerhq/peer/internal/elector/rules"
-	"github.com/peerhq/peer/internal/recorder"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/app/elector"
+	"github.com/peerhq/peer/internal/app/elector/rules"
+	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // A situation is something that happens to a healthy site, and what the person on call must see.

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // TestAutoscalingPageKeepsCallsAndOwners follows autoscaling.md while every host calls a service.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 func TestPublicPackagesImportNoProfiler(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // shell runs a shell command line in dir, and returns its output. The command must succeed.

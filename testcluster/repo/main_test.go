@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func TestMain(m *testing.M) {

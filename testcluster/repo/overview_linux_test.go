@@ -9,7 +9,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // overviewProgram supplies what the snippets take for granted.

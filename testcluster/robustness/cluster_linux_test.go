@@ -15,9 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/testcluster/redishosts"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // The ports of the leader's service, and of the first shard's.

@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/testcluster/redishosts"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // inject returns when all faults have ended.

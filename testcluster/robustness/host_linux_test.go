@@ -9,9 +9,9 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/testcluster/redishosts"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // A host runs units as systemd and cron would, and can lose its power. Faults may overlap, so it counts

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // edit replaces text in the host's copy of the example.

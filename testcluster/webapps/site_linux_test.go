@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // A service is an application under test. For the example's two services, start and reload are

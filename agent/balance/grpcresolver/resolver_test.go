@@ -23,8 +23,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
 	"github.com/peerhq/peer/agent/balance/grpcresolver"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 const roundRobin = `{"loadBalancingConfig":[{"round_robin":{}}]}`

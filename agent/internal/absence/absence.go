@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/catalog"
 	"github.com/peerhq/peer/agent/internal/sidefile"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 // samplePause combines changes that come together.

@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/base/restart"
 	"github.com/peerhq/peer/selector"
 )
 

@@ -4,7 +4,7 @@ import (
 	"cmp"
 
 	"github.com/peerhq/peer/agent/internal/election"
-	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/app/checks"
 )
 
 // CriticalRatio returns the fraction of the instances of s that are critical and not drained. It

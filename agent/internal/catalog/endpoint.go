@@ -9,9 +9,9 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/checks"
-	"github.com/peerhq/peer/internal/describe"
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/app/checks"
+	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 // Endpoint is a target of load balancing: an instance of a service, or a member itself. It is

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/base/restart"
 )
 
 // crashVerdictDelay is how long a crashed member may be shown as suspect (unreachable) while its

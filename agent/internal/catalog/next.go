@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/selector"
 )
 

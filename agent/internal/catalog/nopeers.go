@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 // noPeersError explains why no peer could be selected for q: it groups the instances by the

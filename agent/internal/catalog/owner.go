@@ -7,7 +7,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/rotation"
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/selector"
 )
 

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/peerhq/peer/agent/internal/consul"
-	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/app/checks"
 )
 
 // These are the texts of errors about Consul files that peer cannot use.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/peerhq/peer/agent/internal/consul"
-	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/app/checks"
 )
 
 // ErrConsulDefaults is wrapped by the warning that a key has given the checks of a service Consul's

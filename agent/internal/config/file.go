@@ -11,9 +11,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/peerhq/peer/internal/hint"
-	"github.com/peerhq/peer/internal/sandbox"
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/base/hint"
+	"github.com/peerhq/peer/internal/base/sandbox"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 // readFiles reads peer.yaml at path, and then every *.yaml and *.yml in the directory

@@ -4,7 +4,7 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 // Redact removes the secrets from the struct that into points to.

@@ -7,7 +7,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 // Changes is the result of a reload: the paths of all settings, grouped by outcome.

@@ -5,8 +5,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/peerhq/peer/internal/checks"
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/app/checks"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 // RedactedText is shown in place of the value of a health check's HTTP header, which may be a

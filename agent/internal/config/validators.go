@@ -14,10 +14,10 @@ import (
 
 	"github.com/peerhq/peer/agent/internal/dns"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/hint"
-	"github.com/peerhq/peer/internal/sandbox"
-	"github.com/peerhq/peer/internal/secret"
-	"github.com/peerhq/peer/internal/spell"
+	"github.com/peerhq/peer/internal/base/hint"
+	"github.com/peerhq/peer/internal/base/sandbox"
+	"github.com/peerhq/peer/internal/base/secret"
+	"github.com/peerhq/peer/internal/base/spell"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 func TestInvalidAllowedHostsAreRejected(t *testing.T) {

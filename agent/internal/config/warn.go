@@ -11,8 +11,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/peerhq/peer/internal/secret"
-	"github.com/peerhq/peer/internal/spell"
+	"github.com/peerhq/peer/internal/base/secret"
+	"github.com/peerhq/peer/internal/base/spell"
 )
 
 // This file warns about values that are valid but probably unintended. Values are never

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/consul"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // A response's index increases only when the underlying data changes.

@@ -18,7 +18,7 @@ import (
 	"github.com/hashicorp/go-bexpr"
 
 	"github.com/peerhq/peer/agent/internal/consul"
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 // Any read returns either JSON with an index or a one-line error, and allocates a bounded amount of

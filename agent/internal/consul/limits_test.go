@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/consul"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // regexpBomb has 500 bytes, and compiles to half a million instructions.

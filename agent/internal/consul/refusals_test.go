@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/consul"
 	"github.com/peerhq/peer/agent/internal/httpserver"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func (h *testHost) expectLogged(t *testing.T, text string, want int) {

@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/consul"
 	"github.com/peerhq/peer/agent/internal/registry"
-	"github.com/peerhq/peer/internal/checks"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/app/checks"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // testHost serves the Consul API from a registry, as one host of a larger cluster. Its health

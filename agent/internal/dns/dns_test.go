@@ -16,7 +16,7 @@ import (
 	mdns "github.com/miekg/dns"
 
 	"github.com/peerhq/peer/agent/internal/dns"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // fakeSource is a Source with these services: "web" on a and b, "uneven" with very different

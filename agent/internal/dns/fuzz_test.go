@@ -9,7 +9,7 @@ import (
 	mdns "github.com/miekg/dns"
 
 	"github.com/peerhq/peer/agent/internal/dns"
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 // sourceWithExtraMember is a fakeSource with one more member, which runs every service and has

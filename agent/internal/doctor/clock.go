@@ -7,7 +7,7 @@ import (
 
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // A clockOffset describes how this host's clock compares with the other members' clocks.

@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/sandbox"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/sandbox"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 const (

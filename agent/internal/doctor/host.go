@@ -22,8 +22,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/sandbox"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/sandbox"
+	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/lockclient"
 )
 

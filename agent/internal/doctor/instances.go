@@ -6,7 +6,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/app/describe"
 )
 
 // noteUnhealthy gives the cause for each unhealthy instance, and for those on other hosts says where

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // AloneAdvice is for an agent that has not joined, and may have no member to join.

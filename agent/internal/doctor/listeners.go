@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/neterr"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/neterr"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 const (

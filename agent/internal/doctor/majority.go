@@ -8,8 +8,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/lockinfo"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/lockclient"
 )
 

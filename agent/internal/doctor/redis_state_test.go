@@ -7,7 +7,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 func TestDoctorJudgesEachStateOfRedis(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // brokenPathCodes are the findings of a probe that show a broken path between this agent and a member.

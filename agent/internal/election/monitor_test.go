@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/stall"
+	"github.com/peerhq/peer/internal/app/stall"
 )
 
 func TestMissingRedisIsReportedOnlyForLiveCandidates(t *testing.T) {

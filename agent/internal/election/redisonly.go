@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/app/elector"
 )
 
 // RedisOnly is a leader election whose candidates, the processes that compete for the leadership,

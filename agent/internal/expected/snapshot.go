@@ -12,10 +12,10 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/majority"
-	"github.com/peerhq/peer/internal/elector"
-	"github.com/peerhq/peer/internal/hint"
-	"github.com/peerhq/peer/internal/lockinfo"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/app/elector"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/hint"
+	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/lockclient"
 )
 

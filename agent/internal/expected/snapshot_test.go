@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -7,7 +7,7 @@ import (
 	"sort"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/retain"
+	"github.com/peerhq/peer/internal/app/retain"
 )
 
 // history stores the events of a Feed. A copy is a snapshot that can be read without a lock,

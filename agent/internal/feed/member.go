@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/app/describe"
 )
 
 // FromClusterEvent converts an event about a member. If the result has no Text, nothing changed and

@@ -21,7 +21,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // An osUser is an operating-system user with its groups.

@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // servicesAPI serves /v1/services: it reads the cluster's service catalog, and registers and

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/scanning"
+	"github.com/peerhq/peer/internal/base/scanning"
 )
 
 // doctorTimeout bounds one diagnosis; it is below httpserver.WriteTimeout.

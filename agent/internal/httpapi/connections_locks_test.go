@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // The pool is full, and other clients keep filling the overflow slots. A slow lock holder keeps its

@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // timeUntilClosed returns how long the server keeps c open when nothing is sent.

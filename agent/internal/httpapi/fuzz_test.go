@@ -21,7 +21,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 // A permission is one of the access levels described in `peer help security`.

@@ -6,7 +6,7 @@ import (
 	"net/http"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/spell"
+	"github.com/peerhq/peer/internal/base/spell"
 )
 
 // badRequest returns a 400 problem for an invalid parameter or body. fix tells the client how to

@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpserver"
-	"github.com/peerhq/peer/internal/spell"
+	"github.com/peerhq/peer/internal/base/spell"
 )
 
 // A router finds the route of a request and calls its handler.

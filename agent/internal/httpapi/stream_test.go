@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/feed"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // stream opens /v1/events and returns its lines.

@@ -9,7 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // Requests on the same connection may carry different PIDs. Each PID is translated separately.

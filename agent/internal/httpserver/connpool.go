@@ -2,7 +2,7 @@ package httpserver
 
 import (
 	"github.com/peerhq/peer/agent/internal/access"
-	"github.com/peerhq/peer/internal/cgroup"
+	"github.com/peerhq/peer/internal/base/cgroup"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/access"
-	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/base/neterr"
 )
 
 // A connLimiter is a listener that limits its connections. A connection that gets a slot in

@@ -14,7 +14,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func serverWithPool(size int) *Server {

@@ -28,7 +28,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/peerhq/peer/agent/internal/access"
-	"github.com/peerhq/peer/internal/cgroup"
+	"github.com/peerhq/peer/internal/base/cgroup"
 )
 
 // DefaultReadWaiters is used when Config.ReadWaiters is 0. Each blocking read (long poll) uses

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/memnet"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/memnet"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // slowResponseTime is how long the handler of startSlowServer takes.

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/testkit/memnet"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/memnet"
 )
 
 const (

@@ -11,8 +11,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/lockinfo"
-	"github.com/peerhq/peer/internal/rideout"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/rideout"
 	"github.com/peerhq/peer/lockclient"
 )
 

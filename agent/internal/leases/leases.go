@@ -27,9 +27,9 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
-	"github.com/peerhq/peer/internal/advisory"
-	"github.com/peerhq/peer/internal/lockinfo"
-	"github.com/peerhq/peer/internal/rideout"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/advisory"
+	"github.com/peerhq/peer/internal/base/rideout"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
-	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -15,8 +15,8 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/retry"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/retry"
+	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/login"
+	"github.com/peerhq/peer/internal/testkit/memnet"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/memnet"
-	"github.com/peerhq/peer/testcluster/testenv"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 func TestRefusedLoginIsReportedWithinAMinuteButAnOutageIsNot(t *testing.T) {

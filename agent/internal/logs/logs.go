@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/retain"
+	"github.com/peerhq/peer/internal/app/retain"
 )
 
 const (

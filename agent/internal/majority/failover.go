@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/peerhq/peer/internal/sockdiag"
+	"github.com/peerhq/peer/internal/base/sockdiag"
 )
 
 // dialTimeout is short because a dial delays the poll. The kernel refuses or forwards a local

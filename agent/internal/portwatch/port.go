@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/app/checks"
 )
 
 // A server is in a crash loop once its port has closed crashLoopLives times in a row, each time

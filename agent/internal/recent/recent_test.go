@@ -15,8 +15,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/catalog"
 	"github.com/peerhq/peer/agent/internal/recent"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/retry"
-	"github.com/peerhq/peer/testcluster/memfs"
+	"github.com/peerhq/peer/internal/base/retry"
+	"github.com/peerhq/peer/internal/testkit/memfs"
 )
 
 // host is a cluster of one member, with a disk that counts its writes.

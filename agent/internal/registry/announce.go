@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/app/checks"
 )
 
 // To announce is to publish this host's state through gossip. A single change is announced at

@@ -6,8 +6,8 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/hint"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/hint"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // A duplicate is a held instance and a registration with the same name, address and port. It is

@@ -14,8 +14,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/checks"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/app/checks"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 // defaultHoldExpiry is how long the instance of a crashed process stays listed, which gives an

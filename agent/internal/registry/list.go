@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/peerhq/peer/internal/describe"
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 // NamesEqualFold returns the names of this host's services that equal name if case is ignored.

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 	"github.com/peerhq/peer/agent/internal/sidefile"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/app/checks"
 )
 
 const (

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 // refuseMaskedURL returns an error if s would replace a check's URL in old, which may be nil, with

@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/app/checks"
 )
 
 // overrides contains the tags and drains that operators have set at run time. A drain takes a

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 // A service, with all instances of its name on this host, belongs to the user who registered it

@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // applyAndStore applies f to a clone of the host, stores the result and publishes it.

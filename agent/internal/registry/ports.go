@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/portwatch"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/app/checks"
 )
 
 // whenPortCloses returns what a closed port does to s. An explicit fall above 1 asks for short

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/portwatch"
-	"github.com/peerhq/peer/internal/checks"
+	"github.com/peerhq/peer/internal/app/checks"
 )
 
 func TestReactionToAClosedPortDependsOnTheChecks(t *testing.T) {

@@ -12,9 +12,9 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/checks"
-	"github.com/peerhq/peer/internal/hint"
-	"github.com/peerhq/peer/internal/sandbox"
+	"github.com/peerhq/peer/internal/app/checks"
+	"github.com/peerhq/peer/internal/base/hint"
+	"github.com/peerhq/peer/internal/base/sandbox"
 )
 
 // Register adds a service for the caller in ctx, or replaces the one with the same key. A

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 // memFS is a data dir in memory.

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/describe"
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 // Detail is the header and the tables of a detail page, which is about one member, service,

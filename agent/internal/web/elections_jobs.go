@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/lockclient"
 )
 

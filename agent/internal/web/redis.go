@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/lockinfo"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // A redisDoubt is a failure of Redis that the page knows of while the status still calls Redis up.

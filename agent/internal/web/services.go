@@ -10,8 +10,8 @@ import (
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/describe"
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 // Services is the view model of the status page's table of services.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/app/describe"
 )
 
 // Bar is an SVG rectangle in a lane, one horizontal track of a timeline. Its position and size are

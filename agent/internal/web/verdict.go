@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/describe"
+	"github.com/peerhq/peer/internal/app/describe"
 )
 
 // Verdict is the page's headline, which says whether the cluster is healthy, with its reasons.

@@ -18,7 +18,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/web"
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 var asOf = time.Date(2026, 11, 24, 12, 0, 0, 0, time.UTC)

@@ -19,7 +19,7 @@ import (
 	"fmt"
 	"net/netip"
 
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/base/naming"
 )
 
 // DefaultPort is the gossip port, UDP and TCP.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/text"
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/base/naming"
 )
 
 const (

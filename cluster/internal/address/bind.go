@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/peerhq/peer/cluster/internal/text"
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/base/naming"
 )
 
 // ParseBind parses the address of the gossip port, HOST:PORT. HOST is an IP address of

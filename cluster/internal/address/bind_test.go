@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 func TestParseBind(t *testing.T) {

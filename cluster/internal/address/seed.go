@@ -14,7 +14,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/peerhq/peer/cluster/internal/text"
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/base/naming"
 )
 
 const (

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // TestRandomFaultsKeepInvariantsAndViewsConverge injects random faults and checks the invariants after each one. Once the cluster

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // answerRollCalls delivers a response to each roll call sent so far, unless its recipient is marked

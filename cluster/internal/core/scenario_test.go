@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 var update = flag.Bool("update", false, "rewrite the expected output in testdata")

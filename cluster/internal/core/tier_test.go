@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // By default the tests take a few seconds. These environment variables extend them:

@@ -9,8 +9,8 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/sandbox"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/sandbox"
 )
 
 const (

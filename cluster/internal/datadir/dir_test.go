@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 func sample() Contents {

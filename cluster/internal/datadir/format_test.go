@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")

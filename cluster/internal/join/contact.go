@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/cluster/internal/core"
 	"github.com/peerhq/peer/cluster/internal/port"
 	"github.com/peerhq/peer/cluster/internal/text"
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 const (

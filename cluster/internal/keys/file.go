@@ -9,9 +9,9 @@ import (
 	"io/fs"
 	"unicode/utf8"
 
-	"github.com/peerhq/peer/internal/hint"
-	"github.com/peerhq/peer/internal/sandbox"
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/base/hint"
+	"github.com/peerhq/peer/internal/base/sandbox"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 const (

@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 func TestReplayedNoncesAreRejected(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/peerhq/peer/internal/segment"
+	"github.com/peerhq/peer/internal/base/segment"
 )
 
 // Config configures a Port. Open reads it; nothing can be changed later.

@@ -12,8 +12,8 @@ import (
 	"sync"
 
 	"github.com/peerhq/peer/cluster/internal/text"
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/neterr"
 )
 
 // memberlist reports a failed join as one line of text, which looks much the same whether the

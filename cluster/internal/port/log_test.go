@@ -20,8 +20,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/peerhq/peer/testcluster/seeds"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/seeds"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // newTestLog returns the Printf function that memberlist would call, and the buffer that receives

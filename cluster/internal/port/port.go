@@ -14,8 +14,8 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/neterr"
 )
 
 const (

@@ -15,7 +15,7 @@ import (
 
 	"github.com/hashicorp/memberlist"
 
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 // The tests in this file send untrusted bytes through a port to a real memberlist.

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/base/neterr"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/watch"
-	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/base/neterr"
 )
 
 // onLoopback starts peers on real loopback ports. If datagrams is set, they can send heartbeats

@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cluster/internal/watch"
-	"github.com/peerhq/peer/testcluster/memnet"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/memnet"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 const port = 7946

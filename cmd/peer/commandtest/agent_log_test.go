@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // The reader of an agent's log stalls, and then closes the pipe. The agent keeps answering, reports

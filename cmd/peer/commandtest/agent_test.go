@@ -25,7 +25,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // slowStopper's Stop blocks until the channel is closed, regardless of the context.

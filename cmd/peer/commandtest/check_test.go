@@ -19,8 +19,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // HTTP check options take effect whether they come from the configuration file, flags or the API,

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // The help texts hard-code these defaults, so only a behavioural test can detect a change to them.

@@ -15,7 +15,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // startCandidateWith is like startCandidate, but runs the given COMMAND.

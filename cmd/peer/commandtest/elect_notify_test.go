@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/testenv"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // runInFakeUnit gives p the environment of a systemd unit with a watchdog, and returns the buffer

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // A standby starts its guard while it is still waiting. --prefix-output must work once the standby

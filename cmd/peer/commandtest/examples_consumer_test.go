@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 const consumerScript = "../examples/sharded-consumer/consumer.py"

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // HAProxy 3.3 and later refuse two proxies with one name, which the installed version may accept.

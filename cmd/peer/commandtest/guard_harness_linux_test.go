@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/testenv"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // A guardRow is a row of TestProgramsBehaveTheSameWithAndWithoutPeer. The caller is typed into an

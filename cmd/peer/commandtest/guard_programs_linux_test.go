@@ -4,8 +4,8 @@ import (
 	"os"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // guardPrograms are the scripts that the rows run. A script adds a line to the file "ready" once the

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // A process is a child process of the test, usually a peer command, with its captured output.

@@ -9,9 +9,9 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 func TestHolderInAContainerIsShownWithItsHostPID(t *testing.T) {

@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // A script starts a daemon, and then a job under su or runuser. Wherever a signal comes from, the

@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // guardOf returns the guard process of a peer.

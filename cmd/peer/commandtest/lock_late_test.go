@@ -6,9 +6,9 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 // Every request takes longer than --at-least=1us, so the job always counts as late. It then runs

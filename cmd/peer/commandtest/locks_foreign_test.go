@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // A lock held through another library is listed without a process ID.

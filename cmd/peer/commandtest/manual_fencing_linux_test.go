@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/manual"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // A stale and a new holder each follow the recipe twice. In every ordering of their statements, the

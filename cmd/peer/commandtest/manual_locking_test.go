@@ -8,8 +8,8 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/cmd/peer/manual"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // typedCommand matches a host's prompt, the command after it, and the command's output.

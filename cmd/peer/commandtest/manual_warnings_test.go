@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/cmd/peer/manual"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // All sections of warnings.md are generated from the constants of package warning.
@@ -37,7 +37,7 @@ func TestWarningsPageIsCurrent(t *testing.T) {
 
 // warningSections returns a Markdown section for each group of constants in package warning.
 func warningSections(t *testing.T) string {
-	source, err := parser.ParseFile(token.NewFileSet(), "../../../internal/warning/warning.go", nil, parser.ParseComments)
+	source, err := parser.ParseFile(token.NewFileSet(), "../../../internal/base/warning/warning.go", nil, parser.ParseComments)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // controlSequences contains codes that clear the screen and reverse the text direction, and a

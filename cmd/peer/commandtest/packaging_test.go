@@ -18,7 +18,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // The unit has a valid command line, and waits long enough for a graceful leave.

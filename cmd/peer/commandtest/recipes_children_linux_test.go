@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // plainRecipe returns the manual's first line, which has no flags for the stop.

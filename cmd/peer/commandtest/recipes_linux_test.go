@@ -23,9 +23,9 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cli"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/manual"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // A recipe is a command line that users copy, up to its COMMAND.

@@ -8,9 +8,9 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // migration adds one row unless it finds one, and takes until the test opens the gate.

@@ -12,9 +12,9 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/manual"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // indentedBlock returns the first indented code block of a manual page that contains word.

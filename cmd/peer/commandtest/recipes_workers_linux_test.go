@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // slowWorker returns a script that needs that many seconds to stop. It logs "ready" and "finished".

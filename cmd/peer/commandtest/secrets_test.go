@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // The passwords, the token and the gossip key of a running agent appear in no output of the agent or

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // An application has registered shop over TCP. Only the registration that takes the name from it is

@@ -14,8 +14,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // A session simulates users at the terminals of several hosts, and records a transcript.

@@ -14,8 +14,8 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 func TestTopRedrawsOnKeyPressesAndResizes(t *testing.T) {

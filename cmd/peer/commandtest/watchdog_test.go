@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // fakeSystemd sets the environment that systemd gives a unit with WatchdogSec. It returns a

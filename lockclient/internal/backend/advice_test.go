@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/peerhq/peer/internal/redisconn"
+	"github.com/peerhq/peer/internal/base/redisconn"
 )
 
 func TestAdviceNamesBindLoopbackAndSentinelPorts(t *testing.T) {

@@ -30,7 +30,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/peerhq/peer/internal/redisconn"
+	"github.com/peerhq/peer/internal/base/redisconn"
 	"github.com/peerhq/peer/lockclient/internal/task"
 )
 

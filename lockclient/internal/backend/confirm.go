@@ -11,7 +11,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/base/naming"
 )
 
 // A Confirmation asks how many replicas have received a command's writes. The command's batch then

@@ -12,8 +12,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/peerhq/peer/internal/naming"
-	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/neterr"
 	"github.com/peerhq/peer/lockclient/internal/failover"
 )
 

@@ -5,7 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/base/restart"
 )
 
 // isRefusal reports whether a running Redis has rejected the command for a reason that usually

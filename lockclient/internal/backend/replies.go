@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/base/naming"
 )
 
 // An Action is the way in which an error is handled.

@@ -9,7 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/peerhq/peer/internal/redisconn"
+	"github.com/peerhq/peer/internal/base/redisconn"
 )
 
 func TestLookupAndConnectionHaveSeparateTimeouts(t *testing.T) {

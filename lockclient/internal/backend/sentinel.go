@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/peerhq/peer/internal/naming"
+	"github.com/peerhq/peer/internal/base/naming"
 )
 
 const (

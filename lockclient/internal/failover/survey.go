@@ -17,7 +17,7 @@ import (
 	"net/netip"
 	"slices"
 
-	"github.com/peerhq/peer/internal/sentinelview"
+	"github.com/peerhq/peer/internal/base/sentinelview"
 )
 
 // A Survey is what one client has learned. Each address has the form HOST:PORT.

@@ -17,8 +17,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // WriteCertificate writes a self-signed certificate for 127.0.0.1 to dir.

@@ -10,8 +10,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/peerhq/peer/internal/testkit/memnet"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/memnet"
 )
 
 // A Firewall can forget connections: what is written to them is lost, nothing arrives, and

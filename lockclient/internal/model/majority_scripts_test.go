@@ -11,9 +11,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 	"github.com/peerhq/peer/lockclient/internal/script"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // trioTick is so long that the real time which passes during a call does not count.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // This second model is of Config.MajorityOf: one lock on three servers, and two clients.

@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // These constants map model time to server time. The clock is frozen between ticks, which exercises

@@ -3,7 +3,7 @@ package model_test
 import (
 	"testing"
 
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // This file adds a planned switch to the model of majority_test.go. Nothing pauses the old primary's writes,

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/seeds"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 // FuzzDecodeText feeds arbitrary text to the decoders of Redis replies.

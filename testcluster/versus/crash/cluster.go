@@ -11,7 +11,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // A cluster owns the processes and files of one row. Its first error cancels ctx, which kills the

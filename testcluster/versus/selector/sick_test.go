@@ -20,9 +20,9 @@ import (
 	"google.golang.org/grpc/balancer"
 
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/selector"
 	"github.com/peerhq/peer/testcluster/sim"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 var draw = flag.Bool("draw", false, "run all experiments with sick instances, and draw them in sick.svg")

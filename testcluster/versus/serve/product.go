@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // A product is a running agent with Consul's API and a DNS server.

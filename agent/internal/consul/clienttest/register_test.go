@@ -15,8 +15,8 @@ import (
 	consulapi "github.com/hashicorp/consul/api"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 const token = "0d3f7c52-token-of-the-test"

@@ -24,8 +24,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // browser starts a headless Chromium, or skips the test if Chromium is not installed.

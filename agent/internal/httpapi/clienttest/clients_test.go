@@ -20,8 +20,8 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testredis"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // run runs the program args with stdin and returns what it prints.

@@ -11,8 +11,8 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/warning"
-	"github.com/peerhq/peer/testcluster/slow"
+	"github.com/peerhq/peer/internal/base/warning"
+	"github.com/peerhq/peer/internal/testkit/slow"
 )
 
 // These scripts return what the page says.

@@ -18,7 +18,7 @@ import (
 	"github.com/google/pprof/profile"
 
 	"github.com/peerhq/peer/agent/internal/httpserver"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 // Serve responds with the named profile, or with a list of all profiles if name is empty.

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 // checkRequestFlags configure the request and the TLS verification of an HTTP or gRPC health check.

@@ -21,7 +21,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
-	"github.com/peerhq/peer/internal/scanning"
+	"github.com/peerhq/peer/internal/base/scanning"
 )
 
 // App returns all commands, in the order of `peer help`.

@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/cgroup"
+	"github.com/peerhq/peer/internal/base/cgroup"
 )
 
 // releasePagesAfter is the delay after startup until the memory that only startup used is released.

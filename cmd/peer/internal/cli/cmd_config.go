@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/unit"
-	"github.com/peerhq/peer/internal/sandbox"
+	"github.com/peerhq/peer/internal/base/sandbox"
 )
 
 func configCommand() *cmdline.Command {

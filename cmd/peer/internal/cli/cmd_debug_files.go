@@ -19,7 +19,7 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 // hostFiles returns the files of the debug bundle (the archive of `peer debug`) that can be

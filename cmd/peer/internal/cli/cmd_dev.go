@@ -23,8 +23,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
-	"github.com/peerhq/peer/internal/hint"
-	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/base/hint"
+	"github.com/peerhq/peer/internal/base/neterr"
 )
 
 const maxDevNodes = 100

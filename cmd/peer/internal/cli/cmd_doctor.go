@@ -16,8 +16,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/neterr"
-	"github.com/peerhq/peer/internal/warning"
+	"github.com/peerhq/peer/internal/base/neterr"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // doctorTimeout bounds the request for a diagnosis. It is longer than the agent's own timeout for

@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 const (

@@ -12,8 +12,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
-	healthcheck "github.com/peerhq/peer/internal/checks"
-	"github.com/peerhq/peer/internal/elector"
+	healthcheck "github.com/peerhq/peer/internal/app/checks"
+	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
-	"github.com/peerhq/peer/internal/retain"
+	"github.com/peerhq/peer/internal/app/retain"
 )
 
 // recentEvents is how many past events `peer events` prints first.

@@ -18,7 +18,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
-	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/describe"
-	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 )
 
 // checkCandidate returns an error unless this host has a candidate in the election name that

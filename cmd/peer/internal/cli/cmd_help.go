@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/manual"
-	"github.com/peerhq/peer/internal/spell"
+	"github.com/peerhq/peer/internal/base/spell"
 )
 
 func helpCommand() *cmdline.Command {

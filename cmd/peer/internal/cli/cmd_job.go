@@ -7,8 +7,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
-	"github.com/peerhq/peer/internal/lockinfo"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 var jobDefaults = lockDefaults{connectWait: lockinfo.JobConnectWait, ttl: lockinfo.JobTTL, stopTimeout: runner.DefaultStopTimeout}

@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 func keygenCommand() *cmdline.Command {

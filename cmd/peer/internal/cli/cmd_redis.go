@@ -17,8 +17,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/redisadmin"
-	"github.com/peerhq/peer/internal/redisconn"
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/base/redisconn"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 var redisExitCodes = []int{exit.Unavailable, exit.Timeout, exit.Refused, exit.Config}

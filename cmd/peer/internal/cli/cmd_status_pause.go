@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 )
 
 // electionsInPause returns the elections if onlyPaused needs them to judge s, because the status does

@@ -8,8 +8,8 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/testredis"
 )
 
 func TestStatusDoesNotCallAPausedRedisDown(t *testing.T) {

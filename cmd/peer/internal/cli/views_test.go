@@ -13,11 +13,11 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/recorder"
-	"github.com/peerhq/peer/internal/schedule"
+	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 // TestEveryViewReportsTheActualState sets up each situation and checks that every view on host p0 reports

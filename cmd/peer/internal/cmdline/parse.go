@@ -15,8 +15,8 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/secret"
-	"github.com/peerhq/peer/internal/spell"
+	"github.com/peerhq/peer/internal/base/secret"
+	"github.com/peerhq/peer/internal/base/spell"
 )
 
 // Disable the global help and version flags of urfave/cli; Run defines its own.

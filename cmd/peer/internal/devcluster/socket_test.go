@@ -10,8 +10,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/peerhq/peer/internal/restart"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/base/restart"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func TestSocketSkipsUnusableDirectories(t *testing.T) {

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // Start uses the prepared guard even if it is suspended, and replaces it if it is dead. A later

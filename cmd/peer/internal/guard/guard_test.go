@@ -21,9 +21,9 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // holderVar makes the test binary act as a holder, which runs a shell script under a guard. The

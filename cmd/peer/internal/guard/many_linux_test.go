@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // Guards started concurrently by one process do not inherit each other's descriptors, and killing

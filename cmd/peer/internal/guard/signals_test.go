@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // childrenOf returns the children of a process.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // startWithoutTimeouts starts a script with a lease and a grace period of one hour each, so that no

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
-	"github.com/peerhq/peer/testcluster/slow"
-	"github.com/peerhq/peer/testcluster/testenv"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 // cleaningWorker handles TERM with a cleanup in a new process group, and writes its exit status to

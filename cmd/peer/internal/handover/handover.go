@@ -14,10 +14,10 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/elector"
-	"github.com/peerhq/peer/internal/elector/rules"
-	"github.com/peerhq/peer/internal/hint"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/app/elector"
+	"github.com/peerhq/peer/internal/app/elector/rules"
+	"github.com/peerhq/peer/internal/base/hint"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/elector"
-	"github.com/peerhq/peer/internal/elector/rules"
+	"github.com/peerhq/peer/internal/app/elector"
+	"github.com/peerhq/peer/internal/app/elector/rules"
 )
 
 // heldBy returns a lock with a holder and waiters. All processes have the PID 1.

@@ -16,8 +16,8 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/neterr"
-	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/base/neterr"
+	"github.com/peerhq/peer/internal/base/restart"
 )
 
 // envAddr returns the agent's address from the environment, or "". The same variables also

@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/environ"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/secret"
+	"github.com/peerhq/peer/internal/base/secret"
 )
 
 // A Locator holds the flags and the environment that select the agent, the settings and Redis. Its

@@ -6,7 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 // ShellCommand returns the shortest command with which the user can run the executable exe in a shell.

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/restart"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/restart"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 // AcrossRestart calls lookup, and repeats it while a restart of the agent explains its error. lookup

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/base/restart"
 )
 
 func TestCallIsRetriedOnlyWhileTheAgentMayBeRestarting(t *testing.T) {

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/restart"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/restart"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
 )
 

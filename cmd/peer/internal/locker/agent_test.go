@@ -19,10 +19,10 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/recorder"
-	"github.com/peerhq/peer/internal/restart"
+	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/base/restart"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 // A scriptedAgent sends these lines in response to a hold request. lineExit closes the connection

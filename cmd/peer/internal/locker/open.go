@@ -5,8 +5,8 @@ package locker
 import (
 	"context"
 
-	"github.com/peerhq/peer/internal/elector"
-	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/app/elector"
+	"github.com/peerhq/peer/internal/app/recorder"
 	"github.com/peerhq/peer/lockclient"
 )
 

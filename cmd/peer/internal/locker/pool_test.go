@@ -11,8 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/peerhq/peer/internal/elector"
-	"github.com/peerhq/peer/internal/recorder"
+	"github.com/peerhq/peer/internal/app/elector"
+	"github.com/peerhq/peer/internal/app/recorder"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/internal/recorder"
-	"github.com/peerhq/peer/internal/redisconn"
-	"github.com/peerhq/peer/internal/restart"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/base/redisconn"
+	"github.com/peerhq/peer/internal/base/restart"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
 )
 

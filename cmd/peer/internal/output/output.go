@@ -13,7 +13,7 @@ import (
 	"text/template"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/internal/spell"
+	"github.com/peerhq/peer/internal/base/spell"
 )
 
 // A Printer writes the output and the messages of one command.

@@ -17,10 +17,10 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/peerhq/peer/cmd/peer/internal/redisadmin"
-	"github.com/peerhq/peer/internal/redisconn"
+	"github.com/peerhq/peer/internal/base/redisconn"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster/redishosts"
-	"github.com/peerhq/peer/testcluster/testenv"
 )
 
 func TestMain(m *testing.M) {

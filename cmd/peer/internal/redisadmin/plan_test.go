@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/internal/sentinelview"
+	"github.com/peerhq/peer/internal/base/sentinelview"
 )
 
 // A site describes the hosts a, b and c, at 10.0.0.1 to 10.0.0.3, for a test of a plan.

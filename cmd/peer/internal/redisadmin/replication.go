@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/peerhq/peer/internal/sentinelview"
+	"github.com/peerhq/peer/internal/base/sentinelview"
 )
 
 // A replication is what a primary, its replicas and the Sentinel of a switch have said at about the same time.

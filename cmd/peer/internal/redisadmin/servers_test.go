@@ -12,8 +12,8 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/redisadmin"
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/testcluster/redishosts"
-	"github.com/peerhq/peer/testcluster/slow"
 )
 
 func TestSetupRefusesARedisInUseAndThenAdoptsIt(t *testing.T) {

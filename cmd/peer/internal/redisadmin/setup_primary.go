@@ -6,7 +6,7 @@ import (
 	"net"
 	"slices"
 
-	"github.com/peerhq/peer/internal/sentinelview"
+	"github.com/peerhq/peer/internal/base/sentinelview"
 )
 
 const seeAdoption = `follow "Add Sentinel to a Redis with data" in ` + "`peer help redis`"

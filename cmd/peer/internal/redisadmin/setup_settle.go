@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/peerhq/peer/internal/sentinelview"
+	"github.com/peerhq/peer/internal/base/sentinelview"
 )
 
 // settle ends a setup once this host needs no more changes. It waits until the cluster could fail over,

@@ -9,8 +9,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/peerhq/peer/internal/redisconn"
-	"github.com/peerhq/peer/internal/sentinelview"
+	"github.com/peerhq/peer/internal/base/redisconn"
+	"github.com/peerhq/peer/internal/base/sentinelview"
 )
 
 func (a *Admin) surveyForSetup(ctx context.Context) report {

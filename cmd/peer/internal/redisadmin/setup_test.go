@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/peerhq/peer/internal/sentinelview"
+	"github.com/peerhq/peer/internal/base/sentinelview"
 )
 
 func TestSetupPlan(t *testing.T) {

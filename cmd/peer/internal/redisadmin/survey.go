@@ -14,7 +14,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/go-redis/v9/maintnotifications"
 
-	"github.com/peerhq/peer/internal/redisconn"
+	"github.com/peerhq/peer/internal/base/redisconn"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/internal/sentinelview"
+	"github.com/peerhq/peer/internal/base/sentinelview"
 )
 
 // Switch makes sure that this host does not run the primary. With untilSafe, it first waits until locks would

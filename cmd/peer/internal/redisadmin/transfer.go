@@ -8,7 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -11,8 +11,8 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
-	"github.com/peerhq/peer/internal/lockinfo"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 // leaveQueueTimeout bounds the removal of this process from the lock's queue after a signal. Giving

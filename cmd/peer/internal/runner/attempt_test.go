@@ -21,9 +21,9 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/elector"
-	"github.com/peerhq/peer/internal/recorder"
-	"github.com/peerhq/peer/internal/schedule"
+	"github.com/peerhq/peer/internal/app/elector"
+	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/app/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/neterr"
+	"github.com/peerhq/peer/internal/base/neterr"
 )
 
 // bootWindow is how long after its own start a command waits for an agent that has not started yet. At boot,

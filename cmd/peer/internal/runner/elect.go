@@ -14,9 +14,9 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/sdnotify"
-	"github.com/peerhq/peer/internal/elector"
-	"github.com/peerhq/peer/internal/elector/rules"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/app/elector"
+	"github.com/peerhq/peer/internal/app/elector/rules"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 // yieldInterval is the minimum time between two handovers of shards to other candidates. It keeps

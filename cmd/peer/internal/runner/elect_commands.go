@@ -16,8 +16,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/elector"
-	"github.com/peerhq/peer/internal/elector/rules"
+	"github.com/peerhq/peer/internal/app/elector"
+	"github.com/peerhq/peer/internal/app/elector/rules"
 )
 
 // maxConcurrentStarts bounds how many COMMANDs of shards start at the same time. More would only

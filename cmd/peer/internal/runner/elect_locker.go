@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/sdnotify"
-	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/lockclient"
 )
 

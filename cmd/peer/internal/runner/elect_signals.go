@@ -7,7 +7,7 @@ import (
 	"syscall"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/app/elector"
 )
 
 // superviseCandidate handles the signals of this process until the candidate has ended. COMMAND is

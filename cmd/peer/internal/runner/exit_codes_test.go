@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/lockinfo"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/schedule"
+	"github.com/peerhq/peer/internal/app/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 

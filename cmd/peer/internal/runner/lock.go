@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/retry"
+	"github.com/peerhq/peer/internal/base/retry"
 )
 
 // Lock implements `peer lock` and `peer job`: it acquires the lock, runs COMMAND and releases the lock.

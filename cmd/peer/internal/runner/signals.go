@@ -15,7 +15,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
-	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/app/elector"
 )
 
 // survivedAfter is how long COMMAND (the user's program) must outlive SIGHUP or SIGQUIT for the

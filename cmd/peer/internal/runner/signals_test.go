@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/app/elector"
 )
 
 func TestExitSignalReportsOnlyASignalThatEndedTheCommand(t *testing.T) {

@@ -16,10 +16,10 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/hint"
-	"github.com/peerhq/peer/internal/lockinfo"
-	"github.com/peerhq/peer/internal/retry"
-	"github.com/peerhq/peer/internal/schedule"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/base/hint"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
 )
 

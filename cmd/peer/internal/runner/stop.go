@@ -14,7 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
-	"github.com/peerhq/peer/internal/elector"
+	"github.com/peerhq/peer/internal/app/elector"
 )
 
 // stopErrorOf returns the elector.StopError that err wraps, or the zero value.

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"syscall"
 
-	"github.com/peerhq/peer/internal/hint"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 // account is the user that the agent runs as. The zero value stands for root or an unknown user; no

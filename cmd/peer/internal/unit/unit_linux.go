@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/internal/sandbox"
+	"github.com/peerhq/peer/internal/base/sandbox"
 )
 
 // systemctlTimeout bounds the call of `systemctl show`.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/internal/sandbox"
+	"github.com/peerhq/peer/internal/base/sandbox"
 )
 
 // packaged returns the properties of the packaged unit with dropIn appended.

@@ -1,0 +1,68 @@
+package lockinfo
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// ReadHistory reads the runs that q selects, as the HTTP API shows them.
+func ReadHistory(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) (api.History, error) {
+	runs, more, err := c.History(ctx, lockclient.HistoryQuery(q))
+	out := api.History{Runs: make([]api.Run, len(runs)), More: more}
+	seen := map[string]bool{}
+	for i, r := range runs {
+		run := api.Run{Name: r.Name, Node: r.Node, Fence: r.Fence, Started: r.Started, Outcome: api.RunOutcome(r.Outcome), Reason: r.Reason}
+		run.ForcedStop = api.ForcedStop(r.ForcedStop)
+		run.ExpectMS = r.Expect.Milliseconds()
+		if r.KeptExpect == lockclient.ExpectNever {
+			run.ExpectMS = r.KeptExpect.Milliseconds()
+		}
+		if !seen[r.Name] {
+			seen[r.Name] = true
+			if due, _ := schedule.Due(r); !due.IsZero() {
+				run.NextDue = &due
+				run.TimeZone = due.Location().String()
+			}
+		}
+		if !r.Ended.IsZero() {
+			run.Ended = new(r.Ended)
+		}
+		if r.Outcome == lockclient.RunExited {
+			run.ExitCode = new(r.ExitCode)
+		}
+		out.Runs[i] = run
+	}
+	return out, err
+}
+
+// RunReport converts an API report to a lockclient.RunReport. name and fence identify the grant under
+// which the run took place.
+func RunReport(name string, fence uint64, r api.RunReport) lockclient.RunReport {
+	const century = 100 * 365 * 24 * 3600 * 1000 // in ms; much more would overflow a Duration
+	millis := func(ms int64) time.Duration { return time.Duration(max(-century, min(ms, century))) * time.Millisecond }
+	return lockclient.RunReport{
+		Name: name, Fence: fence, Number: r.Number, Kind: lockclient.RunKind(r.Kind),
+		Age: millis(r.AgeMS), Lasted: millis(r.LastedMS), Expect: millis(r.ExpectMS), Schedule: r.Schedule,
+		Outcome: lockclient.RunOutcome(r.Outcome), ExitCode: r.ExitCode, Reason: r.Reason, StopCause: lockclient.StopCause(r.StopCause),
+		ForcedStop: lockclient.ForcedStop(r.ForcedStop),
+	}
+}
+
+// ForgetHistory stops expecting name. If that is refused, it returns an *api.Problem.
+func ForgetHistory(ctx context.Context, c *lockclient.Client, name string) error {
+	existed, err := c.ForgetSummary(ctx, name)
+	if held, ok := errors.AsType[*lockclient.HeldError](err); ok {
+		return api.KindLockHeld.Problem(fmt.Sprintf("%q runs on %s", held.Name, held.Holder.Node), "stop it on all hosts first")
+	}
+	if err == nil && !existed {
+		return api.KindNoLock.Problem(fmt.Sprintf("%q is not expected: it has never run, or has already been forgotten", name),
+			"see `peer history` for the names")
+	}
+	return err
+}
