@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +8,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -94,12 +94,13 @@ func contend(w *World, nodes []*Node) []uint64 {
 	const ttl = 30 * time.Second // long enough for a busy machine to renew
 	type contender struct {
 		cmd *exec.Cmd
-		out bytes.Buffer // the command's start time, fence and end time
+		log string // the file with the command's start time, fence and end time
 	}
-	begin := func(n *Node, script string) *contender {
-		c := new(contender)
-		c.cmd = n.Command("lock", "--ttl", ttl.String(), "contended", "--", "sh", "-c", "date +%s%N; echo $PEER_LOCK_FENCE; "+script+"; date +%s%N")
-		c.cmd.Stdout = &c.out
+	dir := testenv.ShortDir(w.TB)
+	begin := func(n *Node, name, script string) *contender {
+		c := &contender{log: filepath.Join(dir, name)}
+		script = `exec >"$0"; echo $(date +%s%N) $PEER_LOCK_FENCE; ` + script + "; date +%s%N"
+		c.cmd = n.Command("lock", "--ttl", ttl.String(), "contended", "--", "sh", "-c", script, c.log)
 		if err := c.cmd.Start(); err != nil {
 			w.Fatal(err)
 		}
@@ -120,11 +121,22 @@ func contend(w *World, nodes []*Node) []uint64 {
 			return fmt.Errorf("%+v", doc.Locks)
 		})
 	}
-	first := begin(nodes[0], "sleep 60")
-	waiters(0)
-	second := begin(nodes[1], "sleep 0.2")
+	times := func(c *contender) (from, to int64, fence uint64, err error) {
+		text, _ := os.ReadFile(c.log)
+		if n, _ := fmt.Sscan(string(text), &from, &fence, &to); n < 2 {
+			err = fmt.Errorf("the %s contender wrote %q, want a start time and a fence", filepath.Base(c.log), text)
+		}
+		return from, to, fence, err
+	}
+	first := begin(nodes[0], "first", "sleep 60")
+	// A lock is listed as held before its command starts.
+	w.Eventually(5*time.Second, "the holder's command has started", func() error {
+		_, _, _, err := times(first)
+		return err
+	})
+	second := begin(nodes[1], "second", "sleep 0.2")
 	waiters(1)
-	third := begin(nodes[0], "true")
+	third := begin(nodes[0], "third", "true")
 	waiters(2)
 
 	killed := time.Now()
@@ -138,10 +150,9 @@ func contend(w *World, nodes []*Node) []uint64 {
 	var fences []uint64
 	var begun, ended []time.Time
 	for _, c := range []*contender{first, second, third} {
-		var fence uint64
-		var from, to int64
-		if n, _ := fmt.Sscan(c.out.String(), &from, &fence, &to); n < 2 {
-			w.Fatalf("a contender wrote %q, want a start time and a fence", &c.out)
+		from, to, fence, err := times(c)
+		if err != nil {
+			w.Fatal(err)
 		}
 		fences = append(fences, fence)
 		begun = append(begun, time.Unix(0, from))
