@@ -12,7 +12,7 @@ need() {
 	local variable
 	for variable; do
 		if [ -z "${!variable-}" ]; then
-			echo "$variable is not set. Run this with .ci/engines, or see CONTRIBUTING.md." >&2
+			echo "$variable is not set. Run this with .ci/engines, or see .ci/README.md." >&2
 			exit 64
 		fi
 	done
