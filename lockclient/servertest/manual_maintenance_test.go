@@ -24,11 +24,10 @@ import (
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
-// The blocks under "Planned maintenance" in redis.md, in order.
+// The scripts in cmd/peer/examples/redis-switch.
 const (
-	_ = iota // the command for Sentinel
-	clusterSteps
-	dnsSteps
+	clusterSteps = "switch-cluster"
+	dnsSteps     = "switch-primary"
 )
 
 // Three Sentinels have the timeout that the manual recommends. The pause must not make them fail
@@ -216,7 +215,7 @@ func portOf(s *locktest.Server) string {
 func sentinelScript(t *testing.T, sentinel *locktest.Server) string {
 	t.Helper()
 	sentinel.Await("run_id:", "SENTINEL", "INFO-CACHE", "main")
-	command := strings.TrimSpace(stepsIn(t, "redis.md", "Planned maintenance", 3)[0])
+	command := strings.TrimSpace(stepsIn(t, "redis.md", "Planned maintenance", 1)[0])
 	command = strings.TrimSuffix(command, " --until-safe") // all servers share this host, so it is never safe to stop
 	return fmt.Sprintf("PEER_CONFIG=/dev/null PEER_REDIS_URL=redis+sentinel://%s/main %s --wait 20s 2>&1 && echo Switched",
 		sentinel.Addr, strings.Replace(command, "peer", testenv.Binary(t), 1))
@@ -232,11 +231,12 @@ func wantWritesResumed(t *testing.T, s *locktest.Server) {
 	}
 }
 
-// replicaScript returns a block of "Planned maintenance" that switches to replica.
-func replicaScript(t *testing.T, block int, replica *locktest.Server) string {
+// replicaScript returns steps that run the example script called name, to switch to replica. A subshell
+// keeps the function with which paste directs redis-cli to the primary.
+func replicaScript(t *testing.T, name string, replica *locktest.Server) string {
 	t.Helper()
-	script := stepsIn(t, "redis.md", "Planned maintenance", 3)[block]
-	return strings.NewReplacer("REPLICA-IP", "127.0.0.1", "6379", portOf(replica)).Replace(script)
+	script := locktest.Must[[]byte](t)(os.ReadFile("../../cmd/peer/examples/redis-switch/" + name))
+	return fmt.Sprintf("(\nset -- 127.0.0.1 %s\n%s)\n", portOf(replica), script)
 }
 
 func wantSwitch(t *testing.T, primary *locktest.Server, script string) (output string) {

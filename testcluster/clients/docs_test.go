@@ -66,8 +66,7 @@ func TestPythonManualPageProgramsRun(t *testing.T) {
 			{`calling 127.0.0.1:\d+ with fence \d+`},
 		}
 		programs := h.programsOf("cmd/peer/manual/python.md", "python")
-		programs = slices.DeleteFunc(programs, recipeFile.MatchString) // see gunicorn_test.go
-		programs = slices.DeleteFunc(programs, usesLock("scheduler"))  // see period_test.go
+		programs = slices.DeleteFunc(programs, usesLock("scheduler")) // see period_test.go
 		if len(programs) != len(outputs) {
 			h.Fatalf("the page has %d programs, and the test knows %d", len(programs), len(outputs))
 		}

@@ -18,9 +18,6 @@ import (
 	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
-// recipeFile matches the comment that names a file of the manual's gunicorn recipe.
-var recipeFile = regexp.MustCompile(`^# (\S+\.py)\n`)
-
 const (
 	recipeWorkers = 3
 	startsLeading = `leading with fence \d+`
@@ -65,7 +62,7 @@ func TestGunicornRecipeReloadsAndStops(t *testing.T) {
 	})
 }
 
-// startGunicornRecipe runs the manual's gunicorn recipe on a free loopback port, and waits until
+// startGunicornRecipe runs the gunicorn example on a free loopback port, and waits until
 // the application is serving and one worker is the leader.
 func (h *host) startGunicornRecipe(options ...string) (p *process, url string) {
 	const systemPython = "/usr/bin/python3"
@@ -74,10 +71,9 @@ func (h *host) startGunicornRecipe(options ...string) (p *process, url string) {
 	}
 	port := testenv.FreePort()
 	onLoopback := strings.NewReplacer("8000", port, "0.0.0.0", "127.0.0.1")
-	for _, program := range h.programsOf("cmd/peer/manual/python.md", "python") {
-		if name := recipeFile.FindStringSubmatch(program); name != nil {
-			h.write(name[1], onLoopback.Replace(program))
-		}
+	for _, name := range []string{"app.py", "gunicorn.conf.py"} {
+		source := must(os.ReadFile("../../cmd/peer/examples/gunicorn/" + name))
+		h.write(name, onLoopback.Replace(string(source)))
 	}
 	check(os.Symlink(filepath.Join(testenv.ModuleRoot(), "agent/api/python/peerhq"), h.path("peerhq")))
 	// With these timeouts, gunicorn cannot hide a hanging worker by killing it.

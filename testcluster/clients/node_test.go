@@ -27,7 +27,6 @@ func inNodeProject(t *testing.T, scenario func(*host)) {
 		check(os.CopyFS(h.path("node_modules/@peerhq/client"), os.DirFS("../../agent/api/node")))
 		h.write("package.json", "{}")
 		for name, text := range nodePagePrograms() {
-			check(os.MkdirAll(filepath.Dir(h.path(name)), 0o700))
 			h.write(name, text)
 		}
 		scenario(h)
@@ -121,9 +120,9 @@ func TestNodeManualPageProgramsRun(t *testing.T) {
 		run("scheduler.mjs")
 		h.awaitWaiters("scheduler", 1)
 
-		elsewhere := []string{"app/charge/route.js", "instrumentation.js", "orders.cjs"}
+		elsewhere := []string{"orders.cjs"}
 		if left := slices.Sorted(maps.Keys(unused)); !slices.Equal(left, elsewhere) {
-			h.Errorf("the manual's programs that were not run = %s, want only those of the Next.js and Jest tests: %s", left, elsewhere)
+			h.Errorf("the manual's programs that were not run = %s, want only that of the Jest test: %s", left, elsewhere)
 		}
 	})
 }
@@ -207,6 +206,7 @@ func (h *host) runIsolated(script, arg string) {
 func TestNodeClientWorksUnderNextJS(t *testing.T) {
 	slow.Full(t)
 	inNodeProject(t, func(h *host) {
+		check(os.CopyFS(h.dir, os.DirFS("../../cmd/peer/examples/nextjs")))
 		h.env = append(h.env, "NEXT_TELEMETRY_DISABLED=1", "HOME="+h.dir, "NODE_USE_ENV_PROXY=0")
 		// The bundler does not follow symbolic links that lead out of the project.
 		h.runIsolated(`for name in $(ls "$0"); do

@@ -157,16 +157,16 @@ func TestProxiesHonourWeights(t *testing.T) {
 	})
 }
 
-// startRecipes starts a site that has the manual's Caddy recipe in place of agent/balance.
+// startRecipes starts a site that has the Caddy example in place of agent/balance.
 func startRecipes(w *World) *webSite {
 	if _, err := exec.LookPath("caddy"); err != nil {
 		testenv.Unavailable(w.TB, "caddy", "no caddy on the PATH")
 	}
 	s := startWebSite(w)
 	n := w.Start(testcluster.Spec{Name: "caddy", Redis: true, Join: []string{s.apps[0].node.Addr()}, Env: []string{"PEER_DNS_ADDR=127.0.0.1:8600"}})
-	recipe := findRecipe(w, "../../cmd/peer/manual/dns.md", `(?s)reverse_proxy \{.*?\n\n`)
+	recipe := findRecipe(w, "../../cmd/peer/examples/caddy/Caddyfile", `(?s).+`)
 	dir := testenv.ShortDir(w.TB)
-	noError(w, os.WriteFile(filepath.Join(dir, "Caddyfile"), []byte(":8000\n"+recipe), 0o600))
+	noError(w, os.WriteFile(filepath.Join(dir, "Caddyfile"), []byte(recipe), 0o600))
 	typeLine(w, startShell(w, n, dir), "XDG_CONFIG_HOME=$PWD XDG_DATA_HOME=$PWD caddy run </dev/null &")
 	caddy := proxyOn(w, n)
 	caddy.awaitAnswersOf(w, len(s.apps))

@@ -22,8 +22,8 @@ var Topics = []string{
 	"upgrading", "declined",
 }
 
-// linkPattern matches a link to a page or a section, but not Go code such as f[T](x).
-const linkPattern = `\[([^\[\]]+)\]\((?:[a-z]+\.md|#)[^)\s]*\)`
+// linkPattern matches a link to a page, a section or a source file, but not Go code such as f[T](x).
+const linkPattern = `\[([^\[\]]+)\]\((?:[a-z]+\.md|#|\.\./)[^)\s]*\)`
 
 // Page returns the page called name, and false if there is none. Links are reduced to their text,
 // because a terminal cannot follow them.

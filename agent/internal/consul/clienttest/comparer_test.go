@@ -20,7 +20,6 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/cmd/peer/manual"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
@@ -54,11 +53,11 @@ func send(req *http.Request) (int, string) {
 }
 
 // comparer sends the same requests to Consul and to peer, and compares the responses. Each
-// difference has a name, and the manual must list exactly the differences that the test finds.
+// difference has a name, and ../README.md must list exactly the differences that the test finds.
 type comparer struct {
 	t            *testing.T
 	consul, peer endpoint
-	listed       map[string]bool // whether each difference in the manual has been seen
+	listed       map[string]bool // whether each difference in ../README.md has been seen
 	asked        map[string]int  // number of requests of each kind
 }
 
@@ -113,14 +112,17 @@ func eventually(ok func() bool) bool {
 	return testenv.Poll(time.Minute, 20*time.Millisecond, ok)
 }
 
-// listedDifferences returns the names in the first column of the manual's table. A cell such as
+// listedDifferences returns the names in the first column of ../README.md's table. A cell such as
 // "no field `A`, `B`" has the names "no field A" and "no field B".
 func listedDifferences(t *testing.T) map[string]bool {
-	page, _ := manual.Page("consul")
-	_, table, _ := strings.Cut(page, "\n## Differences\n")
+	page, err := os.ReadFile("../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, table, _ := strings.Cut(string(page), "\n## Differences\n")
 	_, table, ok := strings.Cut(table, "---|\n")
 	if !ok {
-		t.Fatal("the manual has no table of differences")
+		t.Fatal("../README.md has no table of differences")
 	}
 	table, _, _ = strings.Cut(table, "\n\n")
 	names := map[string]bool{}
@@ -159,16 +161,16 @@ func (j *comparer) ask(kind, question string, compare func(differences)) {
 		if _, listed := j.listed[name]; listed {
 			j.listed[name] = true
 		} else {
-			j.t.Errorf("%s: the response differs from Consul's in %q, which the manual's table of differences does not list; example: %s", question, name, example)
+			j.t.Errorf("%s: the response differs from Consul's in %q, which ../README.md's table of differences does not list; example: %s", question, name, example)
 		}
 	}
 }
 
-// finish fails the test if the manual lists a difference that was never seen.
+// finish fails the test if ../README.md lists a difference that was never seen.
 func (j *comparer) finish() {
 	for name, occurred := range j.listed {
 		if !occurred {
-			j.t.Errorf("the manual lists %q as a difference from Consul, but no response showed it", name)
+			j.t.Errorf("../README.md lists %q as a difference from Consul, but no response showed it", name)
 		}
 	}
 	j.t.Logf("%d questions: %d writes, %d HTTP reads, %d DNS queries; %d listed differences",

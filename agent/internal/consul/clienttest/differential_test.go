@@ -46,7 +46,7 @@ var registrations = []string{
 }
 
 // TestAgainstConsulResponsesDifferOnlyAsDocumented sends the same registrations and queries to a real Consul agent and to peer.
-// The responses may differ only in the ways listed on the manual's "consul" page.
+// The responses may differ only in the ways listed in ../README.md.
 func TestAgainstConsulResponsesDifferOnlyAsDocumented(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

@@ -2,13 +2,12 @@ package commandtest
 
 import (
 	"io"
-	"regexp"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/cmd/peer/manual"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/internal/testkit/testredis"
@@ -25,8 +24,11 @@ func TestPHPExampleHandlesBusyAndLostLocks(t *testing.T) {
 		c.Redis.URL = "redis://" + r.Addr()
 		c.Services = []agent.ServiceConfig{{Name: "web", Port: 8080}}
 	})
-	page, _ := manual.Page("http")
-	program := regexp.MustCompile("(?s)<\\?php(.*?)```").FindStringSubmatch(page)[1]
+	source, err := os.ReadFile("../examples/php/report.php")
+	if err != nil {
+		t.Fatal(err)
+	}
+	program := strings.TrimPrefix(string(source), "<?php")
 	prepare := func(addr string) *process {
 		p := peerLock(t, nil)
 		p.Path = php

@@ -13,27 +13,24 @@ import (
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/cmd/peer/manual"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 var (
-	nginxLocation = regexp.MustCompile(`(?ms)^    location /ops/peer/ \{$.*?^    \}$`)
 	pageReference = regexp.MustCompile(` (?:href|src)="([^"#]+)`)
 	scriptURL     = regexp.MustCompile(`(?m)^const \w+URL = "(.*)";$`)
 )
 
-// pageLocation returns the manual's nginx location for the port of a.
+// pageLocation returns the example's nginx location for the port of a.
 func pageLocation(t *testing.T, a *agent.Agent) string {
 	t.Helper()
-	page, _ := manual.Page("troubleshooting")
-	location := strings.ReplaceAll(nginxLocation.FindString(page), "127.0.0.1:7980", a.HTTPAddr())
-	if location == "" {
-		t.Fatal("the manual has no nginx location for /ops/peer/")
+	location, err := os.ReadFile("../examples/status-page/location.conf")
+	if err != nil {
+		t.Fatal(err)
 	}
-	return location
+	return strings.ReplaceAll(string(location), "127.0.0.1:7980", a.HTTPAddr())
 }
 
 // startPageProxy runs nginx with these main and server directives, and returns its address.
@@ -56,7 +53,7 @@ func startPageProxy(t *testing.T, main, server string) string {
 	return addr
 }
 
-func TestStatusPageWorksBehindTheManualsProxy(t *testing.T) {
+func TestStatusPageWorksBehindTheExampleProxy(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
 	const lock = "deploy/web" // its slash must stay escaped on the way through nginx
@@ -150,7 +147,8 @@ func TestStatusPageWorksBehindALoginThroughTheSocket(t *testing.T) {
 	if err := errors.Join(os.Chmod(dir, 0o755), os.Chmod(users, 0o644)); err != nil {
 		t.Fatal(err)
 	}
-	toSocket := strings.Replace(indentedBlock(t, "troubleshooting", "proxy_pass http://unix:"), "/run/peer/peer.sock", a.Socket(), 1)
+	advised := findLines(t, "../examples/status-page/README.md", ` +(proxy_pass http://unix:.*)`)[0]
+	toSocket := strings.Replace(advised, "/run/peer/peer.sock", a.Socket(), 1)
 	location := regexp.MustCompile(`proxy_pass .*`).ReplaceAllLiteralString(pageLocation(t, a), toSocket)
 	addr := startPageProxy(t, "user nobody daemon;", "auth_basic ops; auth_basic_user_file "+users+";\n"+location)
 

@@ -1,0 +1,9 @@
+export async function register() {
+  if (process.env.NEXT_RUNTIME === "nodejs") {
+    const { Agent } = await import("@peerhq/client");
+    globalThis.agent = new Agent();
+    const options = { required: false, expireAfter: 5000 };
+    const announcement = await globalThis.agent.announce("web", Number(process.env.PORT), options);
+    for (const signal of ["SIGINT", "SIGTERM"]) process.once(signal, () => announcement.close());
+  }
+}
