@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -268,9 +269,18 @@ func wantNoFailedCall(t *testing.T, failed []error) {
 // the failed calls. It fails the test if holders overlap, if a job under peer lock with jobTTL does
 // not survive, or if an agent cannot lock afterwards.
 func lockDuring(t *testing.T, url string, jobTTL time.Duration, maintenance func()) []error {
-	hosts := startAgents(t, 2, "--redis", url)
+	config := filepath.Join(t.TempDir(), "peer.yaml")
+	isCluster := strings.HasPrefix(url, "redis+cluster:") // a Cluster refuses locks by default
+	if err := os.WriteFile(config, fmt.Appendf(nil, "redis: {allow_two_holders: %t}\n", isCluster), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	hosts := startAgents(t, 2, "--redis", url, "--config", config)
+	// A new primary with replicas pauses each lock for its TTL. That must not count against the switch.
+	if _, err := postLock(hosts[0].httpClient(), "first", `{"ttl_ms":30000,"wait_ms":50000}`); err != nil {
+		t.Fatal(err)
+	}
 	defer hosts[0].startJob("--ttl", jobTTL.String(), "through-agent")()
-	defer hosts[1].startJob("--ttl", jobTTL.String(), "--redis", url, "direct")()
+	defer hosts[1].startJob("--ttl", jobTTL.String(), "--redis", url, "--config", config, "direct")()
 	load := &lockLoad{t: t, agents: []*http.Client{hosts[0].httpClient(), hosts[1].httpClient()}}
 	stop := load.start()
 	defer stop()
