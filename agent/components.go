@@ -143,11 +143,9 @@ func (a *Agent) serveAPI() error {
 		StoreWarnings: a.registry.StoreWarnings, OwnerlessInstances: a.registry.OwnerlessInstances, ZoneTag: a.cfg.ZoneTag, ConsulAddr: a.consulAddr,
 		Picker: picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, Feed: n.feed,
 		History: historyBackend{a.locks.leases, a.locks.expected},
-		Elections: allElections{
-			registry.Elections{
-				Registry: a.registry, RequireJoined: n.requireJoined, Inspect: a.locks.inspector(), IsLeaving: a.lifecycle.leaveRequested.Load,
-			},
-			a.locks,
+		Elections: registry.Elections{
+			Registry: a.registry, Monitor: a.monitor.elections, RequireJoined: n.requireJoined, Inspect: a.locks.inspector(),
+			IsLeaving: a.lifecycle.leaveRequested.Load,
 		},
 		Answers: answersBackend{n.answers, n.requireJoined},
 	})

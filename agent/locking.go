@@ -13,9 +13,9 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/doctor"
-	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/expected"
 	"github.com/peerhq/peer/agent/internal/feed"
+	"github.com/peerhq/peer/agent/internal/hostlocks"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/agent/internal/leases"
 	"github.com/peerhq/peer/agent/internal/login"
@@ -36,7 +36,7 @@ type locking struct {
 	leases   *leases.Table // the locks held for HTTP clients
 	metrics  *lockMetrics
 	login    *login.Checker
-	finder   *election.Finder // scans Redis for elections that gossip does not announce
+	counter  *hostlocks.Counter
 	expected *expected.Reader // reads the elections and jobs that have a history
 
 	lastForecast atomic.Pointer[lockclient.Forecast] // nil without Sentinels, and at first
@@ -64,7 +64,7 @@ func (lk *locking) start(logger hclog.Logger, events *feed.Feed) (err error) {
 		return err
 	}
 	lk.login = login.Start(lk.client)
-	lk.finder = election.NewFinder(lk.list)
+	lk.counter = hostlocks.NewCounter(lk.list)
 	lk.expected = expected.NewReader(func(ctx context.Context) (expected.Snapshot, error) { return expected.Read(ctx, lk.client) })
 	lk.leases = leases.New(leases.Config{
 		Node:  lc.Node,
@@ -121,8 +121,7 @@ func (b historyBackend) RecordRun(ctx context.Context, name string, r api.RunRep
 	return err
 }
 
-// maxListedLocks bounds how many locks list reads, to limit its memory. locking.finder calls list
-// to discover elections that exist only in Redis.
+// maxListedLocks bounds how many locks list reads, to limit its memory.
 const maxListedLocks = 10_000
 
 // scanIdleTimeout ends a scan to which Redis has stopped responding, as in GET /v1/locks.
@@ -164,7 +163,7 @@ func (lk *locking) stop(context.Context) error {
 		return nil
 	}
 	defer time.AfterFunc(lockShutdownTimeout, lk.client.Abandon).Stop()
-	defer lk.finder.Close() // runs last, because closing the client interrupts the finder's scan
+	defer lk.counter.Close() // runs last, because closing the client interrupts the counter's scan
 	defer lk.expected.Close()
 	defer lk.login.Close()
 	lk.leases.Close()

@@ -7,10 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
-	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/absence"
 	"github.com/peerhq/peer/agent/internal/doctor"
-	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 )
@@ -97,8 +95,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	count := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, labels...)
 	}
-	inRedis := c.redisViewForMetrics()
-	s := c.buildStatus(inRedis)
+	s := c.buildStatus(c.locks.readRedisView(0))
 	gauge(descBuild, 1, s.Node.Version, runtime.Version(), string(s.Node.Mode))
 	gauge(descMembers, float64(s.Cluster.Alive), s.Cluster.Label, string(cluster.Alive))
 	gauge(descMembers, float64(s.Cluster.Suspect), s.Cluster.Label, string(cluster.Suspect))
@@ -134,7 +131,7 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	}
 	gauge(descDownStalled, float64(len(s.Services.Down)-len(down)), s.Cluster.Label)
 	var shards, unowned, owned, conflicts int
-	for _, set := range inRedis.addElections(api.Shards{Elections: election.ShardSets(view)}).Elections {
+	for _, set := range c.elections.ShardSets(view) {
 		shards += len(set.Shards)
 		unowned += len(set.Unowned)
 		conflicts += len(set.Conflicts)

@@ -38,7 +38,7 @@ type monitor struct {
 }
 
 func (mon *monitor) start() {
-	mon.elections = election.StartMonitor(mon.membership.resolver, mon.membership.cluster.Changed)
+	mon.elections = election.StartMonitor(mon.membership.resolver, mon.membership.cluster.Changed, mon.locks.inspector())
 	c := doctor.Config{
 		Settings: mon.cfg.doctorSettings(nil), Version: mon.cfg.Version, Cluster: mon.membership.cluster,
 		Locks: mon.locks.client, Status: mon.statusWithoutDisk, Members: mon.membership.Members, NeedsAloneAfter: mon.membership.needsAloneAfter,
@@ -77,8 +77,7 @@ func (mon *monitor) doctorReport() []byte {
 	return mon.doctor.Report()
 }
 
-// Status summarises this agent and its cluster. It may scan Redis for Redis-only elections: leader
-// elections that exist only as locks, and that gossip does not announce.
+// Status summarises this agent and its cluster. It may scan Redis to count this host's locks.
 func (mon *monitor) Status(ctx context.Context) api.Status {
 	s := mon.statusWithoutDisk(ctx)
 	w := mon.dataDir.Warning()
@@ -95,7 +94,7 @@ func (mon *monitor) statusWithoutDisk(ctx context.Context) api.Status {
 	if scanning.IsSkipped(ctx) {
 		scanners = 0
 	}
-	return mon.buildStatus(mon.locks.readRedisView(statusScanWait, scanners))
+	return mon.buildStatus(mon.locks.readRedisView(scanners))
 }
 
 // buildStatus builds the status without calling Redis.
@@ -131,7 +130,7 @@ func (mon *monitor) buildStatus(inRedis redisView) api.Status {
 	}
 	if mon.membership.requireJoined() == nil { // until it has joined, the agent knows no remote services
 		mon.fillRotation(&s, mon.membership.absent.Services(v, cs.Unseen))
-		s.Elections = mon.elections.Status(inRedis.knownElections(), v, inRedis.expected)
+		s.Elections = mon.elections.Status(v, inRedis.expected)
 	}
 	s.Locks.Host = inRedis.hostLocks(mon.cfg.Name)
 	s.Expected = inRedis.expected.Status(s.Elections.Stalled)

@@ -10,7 +10,7 @@ const SchemaShards = "peer.shards/v1"
 
 // The kinds of problems with shards.
 const (
-	KindNoElection Kind = "no-such-election" // 404: neither gossip nor Redis shows a candidate for it
+	KindNoElection Kind = "no-such-election" // 404: no agent announces a candidate for it
 	KindNoOwner    Kind = "no-owner"         // 503: the shard of the key has no owner in rotation
 )
 
@@ -25,10 +25,9 @@ type Shards struct {
 	Schema    string     `json:"schema"`
 	SeenBy    string     `json:"seen_by"`
 	Elections []ShardSet `json:"elections"` // sorted by name
-	// Incomplete is the error, if any, from scanning Redis for the elections that no agent
-	// announces. Such elections may then be missing.
+	// Incomplete is set only by agents up to v0.17.0, if their search of Redis for elections fails.
 	Incomplete string `json:"incomplete,omitempty"`
-	// Unknown names the elections that are missing because Redis cannot be read.
+	// Unknown is set only by agents up to v0.17.0, if they cannot read Redis.
 	Unknown *Unknown `json:"unknown,omitempty"`
 }
 
@@ -39,13 +38,12 @@ type ShardSet struct {
 	Name    string      `json:"name"`
 	Service string      `json:"service"` // the service that the owners announce, or ""
 	Shards  []Shard     `json:"shards"`  // all shards, in order
-	Hosts   []ShardHost `json:"hosts"`   // all hosts with a candidate, sorted by name
+	Hosts   []ShardHost `json:"hosts"`   // the hosts with an announced candidate, sorted by name
 	Unowned []int       `json:"unowned"` // the shards without an owner on a live member
 	// Conflicts lists the hosts whose candidates want another number of shards. Their
 	// shards are not in Shards.
 	Conflicts []ShardConflict `json:"conflicts"`
-	// Plain says that no agent announces the election, so it was read from Redis. Its hosts need
-	// not be members, and a drain does not move its leader.
+	// Plain is set only by agents up to v0.17.0, for an election that no agent announces.
 	Plain bool `json:"plain,omitempty"`
 }
 

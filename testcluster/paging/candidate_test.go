@@ -18,7 +18,7 @@ const (
 	defaultTTL = 15 * time.Second // the default of `peer elect`
 )
 
-// A candidate stands in for `peer elect --restart --yield-on-drain` through the agent. That command
+// A candidate stands in for `peer elect --restart` through the agent. That command
 // needs real sockets and processes, so it cannot run in virtual time. A candidate uses the same
 // elector, and sends the same requests to its agent.
 type candidate struct {

@@ -129,11 +129,11 @@ var faults = []situation{
 		alerts:     split,
 	},
 	{
-		// The other side cannot see that the leader still runs. The runbook warns of this.
+		// The other side sees in Redis that the leader still runs.
 		name:   "partition cuts off the leader",
 		before: (*site).elect,
 		then:   cutOffC,
-		alerts: append([]alert{fires(2*minute, "critical PeerElectionDown cluster=east name=scheduler")}, split...),
+		alerts: split,
 	},
 	{
 		name: "service down",

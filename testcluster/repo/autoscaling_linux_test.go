@@ -86,7 +86,7 @@ const systemctlStart = `#!/bin/bash
 		peer)
 			setpriv --reuid peer --regid peer --clear-groups peer agent &
 			until [ -S /run/peer/peer.sock ]; do kill -0 $! || exit; sleep 0.1; done;;
-		peer-elect@scheduler) peer elect --restart --yield-on-drain scheduler -- worker & ;;
+		peer-elect@scheduler) peer elect --restart scheduler -- worker & ;;
 		peer-elect@mail) peer elect --restart --shards 12 mail -- worker & ;;
 		*) exit 5;;
 		esac

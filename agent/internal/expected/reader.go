@@ -103,16 +103,6 @@ func (r *Reader) WithoutRedis() Snapshot {
 	return r.last.namesOnly(time.Since(r.lastAt))
 }
 
-// LastRead returns the last snapshot that was read, or an empty one if it is older than within.
-func (r *Reader) LastRead(within time.Duration) Snapshot {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if time.Since(r.lastAt) > within {
-		return Snapshot{}
-	}
-	return r.last
-}
-
 func (r *Reader) refresh() {
 	ctx, cancel := context.WithTimeout(r.ctx, readTimeout)
 	defer cancel()

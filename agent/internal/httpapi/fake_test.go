@@ -200,8 +200,6 @@ func toAgent(a fullAgent) httpapi.Agent {
 // fakeElections has no elections. The election routes are tested in package agent.
 type fakeElections struct{ httpapi.Elections }
 
-func (f fakeElections) ShardsWith(string) (api.Shards, error) { return f.Shards() }
-
 func (fakeElections) Shards() (api.Shards, error) {
 	return api.Shards{Elections: []api.ShardSet{}}, nil
 }

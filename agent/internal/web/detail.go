@@ -276,10 +276,7 @@ func (d *Detail) addInstances(firstHeading string, f filter, rows []Row) {
 func (d *Detail) fillElection(s Snapshot) {
 	d.Command = sanitize(hint.Line("peer shards %s", s.Query.Name))
 	d.JSON = apiPath("/v1/shards", s.Query.Name)
-	d.Summary = "no host has a candidate for this election"
-	if s.Shards.Unknown != nil {
-		d.Summary = describe.Unknown(s.Shards.Unknown)
-	}
+	d.Summary = "no agent announces a candidate for this election"
 	for _, set := range s.Shards.Elections {
 		state, note := newHostStates(s.Members).troubleOfOwners(set)
 		d.State = cmp.Or(state, "alive")

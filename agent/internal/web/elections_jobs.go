@@ -100,11 +100,6 @@ func (o ElectionIndex) AddRecorded(name string, kind lockclient.RunKind) {
 // allElections returns the elections of s, with or without known candidates.
 func allElections(s Snapshot) ElectionIndex {
 	out := NewElectionIndex(s.Shards)
-	if u := s.Shards.Unknown; u != nil {
-		for _, name := range u.Names {
-			out[name] = max(out[name], 1)
-		}
-	}
 	for name, shards := range s.RecordedElections {
 		if out[name] == 0 {
 			out[name] = shards
@@ -163,7 +158,7 @@ func (b timelineBuilder) elections(doc api.Shards) TimelineList {
 			rows = append(rows, t)
 		}
 	}
-	for _, t := range slices.Concat(b.unknownRows(doc.Unknown, KindElection), b.unknownRows(b.expected.Unknown, KindElection)) {
+	for _, t := range b.unknownRows(b.expected.Unknown, KindElection) {
 		if b.index[t.Key] > 0 {
 			add(t)
 		}

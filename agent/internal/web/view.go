@@ -164,8 +164,6 @@ func historyNote(s Snapshot) string {
 		return "Without Redis, runs are not shown, and elections and jobs may be missing."
 	case p != nil && p.Kind() != api.KindNoRedis:
 		return "Earlier runs are not shown: " + sanitize(p.Error())
-	case s.Shards.Incomplete != "":
-		return "Elections may be missing: " + sanitize(s.Shards.Incomplete)
 	case s.History.More:
 		return "Only the newest " + plural(len(s.History.Runs), "run") + " are drawn. Open an election or job to see more of its runs."
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,9 +27,10 @@ func TestDrainWaitsForCommand(t *testing.T) {
 		}
 	}
 	addr := "--addr=unix://" + e.agents["a"].Socket()
-	peerElect(t, nil, addr, "--yield-on-drain", "--ttl=2m", "--grace=30s", "work", "--", "sh", "-c", slowToStop, e.dir).start()
+	peerElect(t, nil, addr, "--ttl=2m", "--grace=30s", "work", "--", "sh", "-c", slowToStop, e.dir).start()
 	testenv.Eventually(t, "a leads", exists("runs"))
-	e.startCandidate("b", "--yield-on-drain")
+	e.startCandidate("b")
+	e.awaitStandbys(1)
 	e.runPeer("a", "drain")
 	testenv.Eventually(t, "COMMAND has got TERM", exists("stopping"))
 	code, _, said := runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1ms")
@@ -38,12 +40,52 @@ func TestDrainWaitsForCommand(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(e.dir, "stop"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	peerElect(t, nil, addr, "plain", "--", "sh", "-c", `: >"$0/leads"; exec sleep 600`, e.dir).start()
-	testenv.Eventually(t, "a leader that ignores drains runs", exists("leads"))
 	code, _, said = runInProcess(t, nil, "drain", addr, "--until-stopped", "--wait=1m")
-	if code != 0 || !exists("ended")() || !strings.Contains(said, "a still holds plain:") {
-		t.Errorf("peer drain: exit status %d, want 0 after COMMAND has exited, and a note that the lock \"plain\" is still held: %s", code, said)
+	if code != 0 || !exists("ended")() {
+		t.Errorf("peer drain: exit status %d, want 0 after COMMAND has exited: %s", code, said)
 	}
+}
+
+func TestDrainDoesNotWaitForALeaderThatCannotMove(t *testing.T) {
+	for name, tt := range map[string]struct {
+		start      func(c drainCluster)
+		hasStandby bool
+	}{
+		"no standby":    {func(c drainCluster) { c.startCandidate("a") }, false},
+		"no agent":      {func(c drainCluster) { c.candidateWithoutAgent("a").start() }, true},
+		"ignores drain": {func(c drainCluster) { c.startCandidate("a", "--yield-on-drain=false") }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newDrainCluster(t)
+			tt.start(c)
+			leader := c.awaitRunningOn(0, "a", term{})
+			if tt.hasStandby {
+				c.startCandidate("b")
+				c.awaitStandbys(1)
+			}
+			c.wantDrain(0, "a still holds work:", "--until-stopped", "--wait=1m")
+			c.awaitOwners("b", map[string]int{"a": 1})
+			if !isRunning(leader.pid) {
+				t.Error("the leader was stopped")
+			}
+		})
+	}
+}
+
+func TestLeaderIsAnnouncedOnceItsAgentStarts(t *testing.T) {
+	e := newElectionCluster(t, "a", "b")
+	socket := e.agents["a"].Socket()
+	if err := e.agents["a"].Stop(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	e.startCandidate("a")
+	leader := e.awaitRunningOn(0, "a", term{})
+	e.startCandidate("b")
+	e.awaitStandbys(1)
+	e.startAgent("a", socket)
+	e.awaitOwners("a", map[string]int{"a": 1})
+	e.runPeer("a", "drain")
+	e.awaitRunningOn(0, "b", leader)
 }
 
 // drainCluster is two agents, and commands that use the one on a.
@@ -85,6 +127,36 @@ func TestDrainForRebootWaitsForAHolderAndEndsIfItFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.wantDrain(0, "", "--for-reboot", "--wait=1m")
+}
+
+// The holder of "first" keeps the drain waiting until the job "second" runs.
+func TestDrainWaitsForAJobThatStartsLater(t *testing.T) {
+	for _, schedule := range []string{"--at-least=3s", "--expect=* * * * *"} {
+		t.Run(schedule, func(t *testing.T) {
+			c := newDrainCluster(t)
+			start := func(script string, args ...string) *process {
+				p := peerLock(t, nil)
+				p.Args = slices.Concat([]string{"peer"}, args, []string{"--", "sh", "-c", script, c.dir})
+				p.Env = append(p.Env, c.env...)
+				p.start()
+				testenv.Eventually(t, "the command runs", func() bool { return p.out.Len() > 0 })
+				return p
+			}
+			start(`echo began; until [ -e "$0/second" ]; do sleep 0.05; done`, "lock", "first")
+			drain := peerLock(t, nil)
+			drain.Args = []string{"peer", "drain", "--until-stopped", "--addr=unix://" + c.agents["a"].Socket()}
+			drain.start()
+			testenv.Eventually(t, "the drain waits", drain.stderrContains("still running on a: first"))
+			start(`echo began; sleep 1; : >"$0/second"; until [ -e "$0/stop" ]; do sleep 0.05; done`, "job", schedule, "second")
+			testenv.Eventually(t, "the drain waits for the job", drain.stderrContains("still running on a: second"))
+			if err := os.WriteFile(filepath.Join(c.dir, "stop"), nil, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if code := drain.code(); code != 0 {
+				t.Errorf("exit status %d, want 0: %s", code, &drain.errOut)
+			}
+		})
+	}
 }
 
 func TestDrainDoesNotWaitForTheLocksThatItRunsUnder(t *testing.T) {

@@ -191,6 +191,7 @@ func TestElectRejectsInvalidCheckAndPriorityFlags(t *testing.T) {
 	t.Parallel()
 	check := "--check tcp://" + freeAddr()
 	for flags, want := range map[string]string{
+		"--yield-on-drain=false --shards 2":                "always leave a drained host",
 		"--failover-after 5s":                              "--failover-after needs --check",
 		"--check-interval 5s":                              "--check-interval needs --check",
 		check + " --failover-after 0":                      "want 300ms or more",

@@ -402,7 +402,7 @@ func TestRecipesRecoverFromABadRelease(t *testing.T) {
 	})
 	t.Run("unit, crashes at once, and is rolled back", func(t *testing.T) {
 		f := newFleet(t)
-		r := unitRecipe(t, "--yield-on-drain")
+		r := unitRecipe(t, "")
 		f.runWell(r)
 		f.release(crashAtOnce, fleetHosts...)
 		f.signalAll(syscall.SIGHUP)

@@ -70,7 +70,7 @@ func TestOrdinaryWorkNeverScansRedis(t *testing.T) {
 	s := newSharedRedis(t)
 	for _, line := range []string{
 		"lock --wait 0 --at-least 5m --connect-wait 2m --expect 1h nightly -- true", "locks nightly", "history",
-		"elect leader -- true", "services register web --port 80", "next web", "watch --once --members -- true",
+		"elect leader -- true", "shards", "services register web --port 80", "next web", "watch --once --members -- true",
 		"drain", "services register db --port 81", "undrain", "health --ready", "event deploy",
 	} {
 		s.run(line)
@@ -98,8 +98,8 @@ func TestOrdinaryWorkNeverScansRedis(t *testing.T) {
 	}
 }
 
-func TestCommandsThatShowAllLocksOrElectionsScanOnce(t *testing.T) {
-	for _, command := range []string{"status", "shards", "locks"} {
+func TestCommandsThatShowAllLocksScanOnce(t *testing.T) {
+	for _, command := range []string{"status", "locks"} {
 		t.Run(command, func(t *testing.T) {
 			s := newSharedRedis(t)
 			s.run(command)
@@ -117,12 +117,12 @@ func TestCommandsThatShowAllLocksOrElectionsScanOnce(t *testing.T) {
 
 func TestWaitingDrainListsTheLocksOnce(t *testing.T) {
 	s := newSharedRedis(t)
-	leader := s.peer("elect --yield-on-drain work -- sh -c", "echo leading; exec sleep 600").start()
+	leader := s.peer("elect --shards 1 work -- sh -c", "echo leading; exec sleep 600").start()
 	testenv.Eventually(t, "the only candidate leads", func() bool { return leader.out.Len() > 0 })
 	drain := s.peer("drain --until-stopped --wait 2s")
 	code := drain.run()
-	if scans := s.scans(); code != 75 || scans != 2 {
-		t.Errorf("peer drain caused %d scans and exited with %d, want 2 (elections and locks) and 75: %s", scans, code, &drain.errOut)
+	if scans := s.scans(); code != 75 || scans != 1 {
+		t.Errorf("peer drain caused %d scans and exited with %d, want 1 and 75: %s", scans, code, &drain.errOut)
 	}
 }
 

@@ -46,10 +46,7 @@ func Start(ctx context.Context, cfg Config) (*Candidate, error) {
 	if len(api.RosterLock(cfg.Name)) > lockclient.MaxName {
 		cfg.Publisher = nil
 	}
-	var view api.Election
-	if cfg.Announcer != nil {
-		view = cfg.Announcer.Election()
-	}
+	view := cfg.Announcer.Election()
 	c := &Candidate{
 		cfg:       cfg,
 		entryNode: view.Node,
@@ -57,7 +54,7 @@ func Start(ctx context.Context, cfg Config) (*Candidate, error) {
 		events:    make(chan func(time.Time), 64),
 		shards:    make([]shardResources, max(cfg.Shards, 1)),
 		machine: rules.New(rules.Config{
-			ID: cfg.ID, Shards: cfg.Shards, HasAgent: cfg.Announcer != nil, Service: cfg.Service, Semaphore: cfg.Semaphore,
+			ID: cfg.ID, Shards: cfg.Shards, IgnoresDrain: cfg.IgnoresDrain, Service: cfg.Service, Semaphore: cfg.Semaphore,
 			CanPublish: cfg.Publisher != nil, Priority: cfg.Priority, YieldInterval: cfg.YieldInterval, Random: rand.Float64,
 		}, view),
 	}
@@ -72,14 +69,9 @@ func Start(ctx context.Context, cfg Config) (*Candidate, error) {
 	return c, nil
 }
 
-// node returns the name of this member, or "" without an Announcer. It changes if the agent returns
+// node returns the name of this member, or "" without an agent. It changes if the agent returns
 // under another name, as in a new container.
-func (c *Candidate) node() string {
-	if c.cfg.Announcer == nil {
-		return ""
-	}
-	return c.cfg.Announcer.Election().Node
-}
+func (c *Candidate) node() string { return c.cfg.Announcer.Election().Node }
 
 // Plan returns the current assignment of shards.
 func (c *Candidate) Plan() *rules.Plan { return c.plan.Load() }
@@ -138,10 +130,6 @@ func (c *Candidate) run(stop context.CancelFunc) {
 	defer close(c.done)
 	defer c.goroutines.Wait()
 	defer stop()
-	var changed <-chan struct{}
-	if c.cfg.Announcer != nil {
-		changed = c.cfg.Announcer.Changed()
-	}
 	if c.cfg.Publisher != nil {
 		c.startEntryWriters()
 	}
@@ -159,7 +147,7 @@ func (c *Candidate) run(stop context.CancelFunc) {
 		}
 		select {
 		case <-timer.C:
-		case <-changed:
+		case <-c.cfg.Announcer.Changed():
 			c.readAgent(time.Now())
 		case event := <-c.events:
 			event(time.Now())
@@ -234,7 +222,7 @@ func (c *Candidate) announce(d rules.Decision) {
 	last := c.lastDecision
 	c.lastDecision = &d
 	switch {
-	case c.cfg.Announcer == nil, last != nil && last.CandidacyWithdrawn:
+	case last != nil && last.CandidacyWithdrawn:
 	case d.CandidacyWithdrawn:
 		c.cfg.Announcer.Close()
 	case last == nil || !slices.Equal(d.OwnedShards, last.OwnedShards) || !reflect.DeepEqual(d.State, last.State):

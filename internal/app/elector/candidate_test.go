@@ -10,9 +10,15 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/elector/rules"
 	"github.com/peerhq/peer/internal/base/retry"
 )
+
+// noAgent is the Announcer of a candidate on a host without an agent.
+type noAgent struct{ soleCandidate }
+
+func (noAgent) Election() api.Election { return api.Election{} }
 
 // A runLog notes when the workers of a leader start and end.
 type runLog struct {
@@ -31,7 +37,7 @@ func (l *runLog) note(times *[]time.Duration) {
 func lead(t *testing.T, check *Check, work func(context.Context) rules.Outcome, play func(*Candidate)) *runLog {
 	log := &runLog{began: time.Now()}
 	c, err := Start(t.Context(), Config{
-		Name: "work", ID: "id", Locker: freeLocks{}, Check: check, Notify: func(Note) {},
+		Name: "work", ID: "id", Locker: freeLocks{}, Announcer: noAgent{}, Check: check, Notify: func(Note) {},
 		Run: func(ctx context.Context, _ Term) Result {
 			log.note(&log.starts)
 			defer log.note(&log.ends)

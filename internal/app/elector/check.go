@@ -49,10 +49,14 @@ func (c *Candidate) watchHealth(ctx context.Context, shard int, ready func()) {
 		case err == nil && failureReported:
 			failureReported = false
 			c.enqueueNote(shard, "its check passes again")
+			c.enqueue(func(time.Time) { c.machine.OnCheck(shard, true) })
 		case err != nil && !failureReported && !stillStarting:
 			failureReported = true
 			c.enqueueNote(shard, "its check fails: "+err.Error())
-			c.enqueue(func(time.Time) { c.notifyRolloutBlocked(shard) })
+			c.enqueue(func(time.Time) {
+				c.machine.OnCheck(shard, false)
+				c.notifyRolloutBlocked(shard)
+			})
 		}
 		pause := check.Interval
 		if err == nil {

@@ -54,8 +54,8 @@ var ErrSlotsDiffer = errors.New("the other holders use a different number of slo
 // An Announcer announces a candidate by gossip, and provides a view of the other candidates.
 // *api.Campaign implements it.
 type Announcer interface {
-	Election() api.Election
-	Err() error // returns why the candidate is currently not announced, or nil
+	Election() api.Election // empty until an agent has announced the candidate, which shards and a service need
+	Err() error             // returns why the candidate is currently not announced, or nil
 	Changed() <-chan struct{}
 	Announce(owned []api.Owned, state api.CandidateState)
 	Close()
@@ -106,11 +106,12 @@ type Config struct {
 	Service       bool          // Announcer announces a service instance for each owned shard
 	Semaphore     bool          // Locker takes one of several slots
 	Priority      int           // in a leader election, a higher priority displaces a lower one
+	IgnoresDrain  bool          // a leader without a service stays on a drained host
 	YieldInterval time.Duration // the minimum time between two voluntary releases of shards
 
 	Locker    Locker
 	Publisher Publisher // if nil, only gossip detects a differing number of shards
-	Announcer Announcer // nil for an election without an agent; the Candidate closes it
+	Announcer Announcer // the Candidate closes it
 	// Retryable reports whether an error of Locker or Publisher is transient. Any other error ends
 	// the candidate.
 	Retryable func(error) bool

@@ -26,11 +26,8 @@ const (
 	rosterIntervalPerCandidate = 20 * time.Millisecond
 )
 
-// IsLeaderRoster reports whether roster belongs to an election without shards.
-func IsLeaderRoster(roster api.Lock) bool { return roster.Slots == rosterSlots }
-
 // startEntryWriters starts the goroutines that keep this candidate's roster entry and priority request
-// in Redis and, with an Announcer, the goroutine that reads the roster.
+// in Redis and the goroutine that reads the roster.
 func (c *Candidate) startEntryWriters() {
 	c.rosterWriter = &entryWriter{
 		publish: func(ctx context.Context, text string) (Lock, error) {
@@ -56,9 +53,7 @@ func (c *Candidate) startEntryWriters() {
 	}
 	c.goroutines.Go(func() { c.rosterWriter.run(c.ctx) })
 	c.goroutines.Go(func() { c.priorityWriter.run(c.ctx) })
-	if c.cfg.Announcer != nil {
-		c.goroutines.Go(c.watchRoster)
-	}
+	c.goroutines.Go(c.watchRoster)
 }
 
 // onRosterError passes a failed write of the roster entry to the state machine, or ends the
@@ -70,12 +65,12 @@ func (c *Candidate) onRosterError(err error) {
 		}
 		return
 	}
-	if c.cfg.Announcer != nil && agentMayRestart(err) {
+	if agentMayRestart(err) {
 		return // the agent that relays the write is down; Redis itself may be fine
 	}
 	c.enqueue(func(time.Time) {
 		transient := c.cfg.Retryable(err) || errors.Is(err, context.DeadlineExceeded)
-		if !transient && c.cfg.Announcer != nil {
+		if !transient && c.machine.NeedsAgent() {
 			c.beginShutdown(err)
 			return
 		}
@@ -94,6 +89,9 @@ func (c *Candidate) readRoster() (api.Lock, error) {
 func (c *Candidate) watchRoster() {
 	holders := 0
 	for retry.Sleep(c.ctx, rosterInterval+time.Duration(holders)*rosterIntervalPerCandidate) {
+		if c.node() == "" {
+			continue // only an agent would pass the result on
+		}
 		roster, err := c.readRoster()
 		if err != nil {
 			c.rosterWriter.rewrite() // if the write fails too, onRosterError reports the cause

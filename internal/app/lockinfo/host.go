@@ -7,6 +7,10 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
+// StayingLeaderPrefix begins the command of a holder that leads for good and ignores drains: one under
+// Python's or Node's lead, lockclient's Elect, or `peer elect --yield-on-drain=false`.
+const StayingLeaderPrefix = "leader: "
+
 // NamesOfHost returns the names under which the processes of this host hold locks, given that of
 // its member. A command that does not know the member's name uses the hostname.
 func NamesOfHost(member string) []string {
@@ -17,13 +21,9 @@ func NamesOfHost(member string) []string {
 	return []string{member, hostname}
 }
 
-// CandidateOfHost returns the entry in set of the host of the local member.
+// CandidateOfHost returns the entry in set of the host of member.
 func CandidateOfHost(set api.ShardSet, member string) (host api.ShardHost, found bool) {
-	names := []string{member} // an agent announces its candidates under its own name
-	if set.Plain {
-		names = NamesOfHost(member)
-	}
-	i := slices.IndexFunc(set.Hosts, func(h api.ShardHost) bool { return slices.Contains(names, h.Node) })
+	i := slices.IndexFunc(set.Hosts, func(h api.ShardHost) bool { return h.Node == member })
 	if i < 0 {
 		return host, false
 	}

@@ -73,7 +73,9 @@ func (d *Detector) Observe(now time.Time, shards int, candidates []api.Candidate
 			claims[0] = claim{c.ID, slot, isFailing(c)}
 		}
 		for _, i := range c.State.Failing {
-			d.shards[i].addSuspect(c.ID)
+			if !unhealthy[i] { // a worker whose check fails has not ended, and may recover at once
+				d.shards[i].addSuspect(c.ID)
+			}
 		}
 		if shards == 0 && isFailing(c) {
 			d.shards[0].addSuspect(c.ID)
@@ -169,32 +171,3 @@ func (d *Detector) pruneSuspects(candidates []api.Candidate) {
 		maps.DeleteFunc(d.shards[i].suspects, func(id string, _ bool) bool { return !present[id] })
 	}
 }
-
-// thresholdWithoutAgent replaces Threshold in DetectWithoutAgent. It is shorter because a candidate
-// reports itself as failing only after two failures, which have already taken time.
-const thresholdWithoutAgent = 15 * time.Second
-
-// DetectWithoutAgent detects a stall in an election that no agent announces, from one reading of
-// its lock and its roster (the list of candidates in Redis). It returns when the stall began, or
-// the zero time. Only candidates that keep failing can stall such an election: any other candidate
-// that reaches Redis takes the lock.
-func DetectWithoutAgent(now time.Time, lock, roster api.Lock) time.Time {
-	failingPosts := slices.DeleteFunc(slices.Clone(roster.Holds()), func(h api.LockHold) bool { return h.Command != string(api.IneligibleFailing) })
-	isFailingProcess := func(node string, pid int) bool {
-		return slices.ContainsFunc(failingPosts, func(p api.LockHold) bool { return p.Node == node && p.PID == pid })
-	}
-	isWorking := func(h api.LockHold) bool {
-		return !isFailingProcess(h.Node, h.PID) || now.Sub(grantedAt(h)) >= SuspectStableAfter
-	}
-	canTakeOver := func(w api.LockWaiter) bool { return !isFailingProcess(w.Node, w.PID) }
-	if len(failingPosts) == 0 || slices.ContainsFunc(lock.Holds(), isWorking) || slices.ContainsFunc(lock.Waiters, canTakeOver) {
-		return time.Time{}
-	}
-	if since := grantedAt(failingPosts[0]); now.Sub(since) >= thresholdWithoutAgent { // the oldest is first
-		return since
-	}
-	return time.Time{}
-}
-
-// grantedAt returns when h was granted, by the clock of Redis. A fence is that time in µs.
-func grantedAt(h api.LockHold) time.Time { return time.UnixMicro(int64(h.Fence)) }

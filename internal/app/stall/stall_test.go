@@ -76,26 +76,3 @@ func TestDetectorReportsPeriodsWithoutAHealthyOwner(t *testing.T) {
 		}
 	}
 }
-
-func TestDetectWithoutAgentReportsStallOnlyIfAllCandidatesKeepFailing(t *testing.T) {
-	hold := func(node, text string, age time.Duration) api.Lock {
-		return api.Lock{Holder: &api.LockHolder{Node: node, Command: text}, Fence: uint64(epoch.Add(-age).UnixMicro())}
-	}
-	failing := hold("a", "failing", 15*time.Second)
-	for name, tt := range map[string]struct {
-		lock, roster api.Lock
-		stalled      bool
-	}{
-		"nobody fails":              {api.Lock{}, hold("a", "eligible", time.Hour), false},
-		"all fail":                  {api.Lock{}, failing, true},
-		"all have just failed":      {api.Lock{}, hold("a", "failing", 14*time.Second), false},
-		"the failing one tries":     {hold("a", "", time.Second), failing, true},
-		"the failing one holds out": {hold("a", "", SuspectStableAfter), failing, false},
-		"another leads":             {hold("b", "", time.Second), failing, false},
-		"another waits":             {api.Lock{Waiters: []api.LockWaiter{{Node: "b"}}}, failing, false},
-	} {
-		if since := DetectWithoutAgent(epoch, tt.lock, tt.roster); since.IsZero() == tt.stalled {
-			t.Errorf("%s: DetectWithoutAgent reports stalled = %v, want %v", name, !since.IsZero(), tt.stalled)
-		}
-	}
-}

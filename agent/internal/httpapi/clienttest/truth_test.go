@@ -155,11 +155,11 @@ func (a *fakeAgent) addExit(name string, status int, ago time.Duration) {
 	})
 }
 
-// addWork makes host lead an election that only Redis knows, and run a job.
+// addWork makes host lead an election, and run a job.
 func (a *fakeAgent) addWork(election, job, host string) {
 	since := a.status.AsOf.Add(-time.Minute)
 	a.shards.Elections = append(a.shards.Elections, api.ShardSet{
-		Name: election, Plain: true, Shards: []api.Shard{{Node: host, Fence: 1, Since: &since}},
+		Name: election, Shards: []api.Shard{{Node: host, Fence: 1, Since: &since}},
 		Hosts: []api.ShardHost{{Node: host, State: api.StateAlive, Owned: 1}},
 	})
 	a.history.Runs = append(a.history.Runs, api.Run{Name: job, Node: host, Started: since, Outcome: api.RunRunning})

@@ -31,14 +31,13 @@ command returns after DURATION, so that others can finish their requests. The ho
 drained until you run ` + "`peer undrain`" + `. If the agent has a data directory, the drain survives
 a restart.
 
-Shards move to other hosts, as do leaders that were started with --service or
---yield-on-drain. Work that no other host can take over keeps running, and a job runs here
-only if no other host starts it first.
+Leaders and shards move to other hosts. Work that no other host can take over keeps running,
+and a job runs here only if no other host starts it first.
 
-With --until-stopped, the command returns when those shards and leaders have stopped, and the
-jobs, commands and programs that held a lock have released it. It does not wait for other
-leaders, or for the locks that it runs under. If this host has the last healthy one of a
-service's instances, it first waits for another. --wait is then a timeout, after which it
+With --until-stopped, the command returns when leaders and shards have stopped, no job runs,
+and the commands and programs that held a lock have released it. It does not wait for a leader
+that cannot move, or for the locks that it runs under. If this host has the last healthy one
+of a service's instances, it first waits for another. --wait is then a timeout, after which it
 exits with status 75.
 
 --for-reboot does the same. With Sentinel it then waits until locks would keep working without

@@ -2,22 +2,20 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"os"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 )
 
-// leaderPrefix begins the command of a holder under Python's or Node's lead, or lockclient's Elect.
-const leaderPrefix = "leader: "
-
 // recordHolds notes the holds among locks that a drain of the whole host waits for: those of jobs, commands
-// and programs. Later holds do not count, because a busy worker always has one.
+// and programs. After the first call it adds only those of jobs, because a busy worker always has a hold.
 func (w *drainWaiter) recordHolds(inv *invocation, locks []api.Lock) error {
 	client, err := inv.locator.Client()
 	if err != nil {
@@ -25,18 +23,25 @@ func (w *drainWaiter) recordHolds(inv *invocation, locks []api.Lock) error {
 	}
 	defer client.Close()
 	enclosing := ancestors()
-	fences := map[string][]uint64{}
+	fences := w.fences
+	isFirst := fences == nil
+	if isFirst {
+		fences = map[string][]uint64{}
+	}
 	for _, l := range locks {
-		if _, ok := w.electionOf(l.Name); ok || w.plain[l.Name] || l.Name == inv.Environ.Get("PEER_LOCK_NAME") {
+		if _, ok := w.electionOf(l.Name); ok || l.Name == inv.Environ.Get("PEER_LOCK_NAME") {
 			continue
 		}
 		holds := slices.DeleteFunc(w.activeHolds(l), func(h api.LockHold) bool {
-			return slices.Contains(enclosing, cmp.Or(h.HostPID, h.PID)) || strings.HasPrefix(h.Command, leaderPrefix)
+			return slices.Contains(enclosing, cmp.Or(h.HostPID, h.PID)) || !heedsDrains(h)
 		})
+		if !isFirst {
+			holds = slices.DeleteFunc(holds, func(h api.LockHold) bool { return !isJob(inv, client, l.Name, h.Fence) })
+		}
 		if len(holds) == 0 {
 			continue
 		}
-		// The agent may not list a new election yet, but its leader holds the roster.
+		// No agent may announce an election, but its leader holds the roster.
 		roster, err := client.Lock(inv, api.RosterLock(l.Name))
 		if err != nil && !isNoLock(err) {
 			return err
@@ -50,6 +55,16 @@ func (w *drainWaiter) recordHolds(inv *invocation, locks []api.Lock) error {
 	}
 	w.fences = fences
 	return nil
+}
+
+// isJob reports whether a job holds the lock name with fence. A run with --at-least has a record under its
+// fence, and the history shows the schedule of any other.
+func isJob(ctx context.Context, client *api.Client, name string, fence uint64) bool {
+	if _, err := client.Lock(ctx, lockinfo.JobRecord(name, strconv.FormatUint(fence, 10))); err == nil {
+		return true
+	}
+	history, _ := client.History(ctx, api.HistoryQuery{Name: name, PerName: 1})
+	return slices.ContainsFunc(history.Runs, func(r api.Run) bool { return r.Fence == fence && r.ExpectMS > 0 })
 }
 
 // hasRecordedHold reports whether l still has one of the holds that recordHolds has found.

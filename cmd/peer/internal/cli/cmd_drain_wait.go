@@ -5,9 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
-	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -34,16 +32,17 @@ type drainWaiter struct {
 	inv   *invocation
 	began time.Time
 	drain api.Drain // zero until the drain is set
-	// elections is the set of all election names seen so far. The agent stops listing an election
+	// elections has all elections seen so far. The agent stops listing an election
 	// when its last candidate begins to stop, before COMMAND has ended.
-	elections map[string]bool
-	plain     map[string]bool     // the elections whose leaders ignore drains
+	elections map[string]api.ShardSet
+	// local has the last state in which each election had a candidate on the host.
+	local     map[string]api.ShardSet
 	fences    map[string][]uint64 // by lock; nil until recordHolds has run
 	remaining []string            // the host's locks in the latest list for which the drain does not wait
 }
 
 func newDrainWaiter(inv *invocation) *drainWaiter {
-	return &drainWaiter{inv: inv, began: time.Now(), elections: map[string]bool{}, plain: map[string]bool{}}
+	return &drainWaiter{inv: inv, began: time.Now(), elections: map[string]api.ShardSet{}, local: map[string]api.ShardSet{}}
 }
 
 // drainAndSleep implements a drain without --until-stopped.
@@ -94,7 +93,7 @@ func (w *drainWaiter) drainUntilStopped(r api.DrainRequest) error {
 		return "", nil
 	})
 	if err == nil && len(w.remaining) > 0 {
-		w.inv.Note("%s still holds %s: a drain does not wait for later holders, and stops a leader only if it was started with --yield-on-drain or --service",
+		w.inv.Note("%s still holds %s: a drain does not wait for later holders, or for a leader that has no standby, has no agent or ignores drains",
 			w.drain.Node, output.JoinTruncated(w.remaining))
 	}
 	return err
@@ -135,6 +134,9 @@ func (w *drainWaiter) poll(advice string, obstacle func() (string, error)) error
 // stillHeld returns those of the named locks that the host is known to hold. Unlike runningWork, it
 // does not scan Redis, so a slow stop costs no more scans than a quick one.
 func (w *drainWaiter) stillHeld(names []string) []string {
+	if len(names) == 0 {
+		return nil
+	}
 	inv, cancel := w.withTimeout(drainFinalQueryTimeout)
 	defer cancel()
 	c, err := inv.locator.Client()
@@ -142,6 +144,9 @@ func (w *drainWaiter) stillHeld(names []string) []string {
 		return nil
 	}
 	defer c.Close()
+	if _, err := w.readElections(inv); err != nil {
+		return nil
+	}
 	return slices.DeleteFunc(names, func(name string) bool {
 		l, err := c.Lock(inv, name)
 		return err != nil || !w.waitsFor(l)
@@ -150,8 +155,10 @@ func (w *drainWaiter) stillHeld(names []string) []string {
 
 // waitsFor reports whether work that the drain waits for still runs under l.
 func (w *drainWaiter) waitsFor(l api.Lock) bool {
-	_, isElected := w.electionOf(l.Name)
-	return isElected && len(w.activeHolds(l)) > 0 || w.hasRecordedHold(l)
+	if _, isElected := w.electionOf(l.Name); isElected {
+		return len(w.activeHolds(l)) > 0 && !w.leaderStays(l)
+	}
+	return w.hasRecordedHold(l)
 }
 
 // withTimeout returns the invocation for one query.
@@ -183,33 +190,19 @@ func listLocks(inv *invocation) ([]api.Lock, error) {
 func (w *drainWaiter) runningWork(timeout time.Duration) ([]string, error) {
 	inv, cancel := w.withTimeout(timeout)
 	defer cancel()
-	var all api.Shards
-	if _, err := inv.request(http.MethodGet, "/v1/shards", nil, nil, &all); err != nil {
+	local, err := w.readElections(inv)
+	if err != nil {
 		return nil, err
-	}
-	var local []string // the elections with a candidate on the host
-	for _, election := range all.Elections {
-		if election.Plain { // a plain election (no shards, service or --yield-on-drain) ignores drains
-			w.plain[election.Name] = true
-			continue
-		}
-		if w.drain.Service != "" && election.Service != w.drain.Service {
-			continue
-		}
-		w.elections[election.Name] = true
-		if slices.ContainsFunc(election.Hosts, func(h api.ShardHost) bool { return h.Node == w.drain.Node }) {
-			local = append(local, election.Name)
-		}
 	}
 	isWholeHost := w.drain.Service == ""
 	if len(w.elections) == 0 && !isWholeHost {
 		return nil, nil
 	}
 	locks, err := listLocks(inv)
-	if code, _ := exit.CodeOf(err); code == exit.Config && len(w.elections) == 0 { // without Redis there are no locks
-		return nil, nil
+	if code, _ := exit.CodeOf(err); code == exit.Config { // the agent has no Redis
+		return w.heldLocks(nil, local), nil
 	}
-	if err == nil && isWholeHost && w.fences == nil {
+	if err == nil && isWholeHost {
 		err = w.recordHolds(inv, locks)
 	}
 	if err != nil {
@@ -235,20 +228,9 @@ func (w *drainWaiter) heldLocks(locks []api.Lock, local []string) (names []strin
 		}
 	}
 	for _, election := range local {
-		if !visible[election] {
+		if !visible[election] && w.mayRunUnseen(w.local[election]) {
 			names = append(names, election+" (unconfirmed: `peer locks` shows no lock for it)")
 		}
 	}
 	return names
-}
-
-// electionOf returns the known election that a lock belongs to. A leader's lock is named after the
-// election, and a shard's lock is ELECTION/INDEX.
-func (w *drainWaiter) electionOf(lock string) (string, bool) {
-	i := strings.LastIndexByte(lock, '/')
-	if i < 0 || w.elections[lock] {
-		return lock, w.elections[lock]
-	}
-	_, err := strconv.Atoi(lock[i+1:])
-	return lock[:i], err == nil && w.elections[lock[:i]]
 }

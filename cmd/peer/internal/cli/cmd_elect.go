@@ -44,7 +44,9 @@ and let another host lead.
 With --shards K each host runs one COMMAND for every shard that it owns. In COMMAND's
 environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K. With
 --service, PEER_PORT is the shard's port. A shard's COMMAND is restarted whenever it exits.
---shards and --service imply --yield-on-drain, and all three need an agent on this host.`,
+
+On a drained host, COMMAND runs only if no other host can take over. A leader needs no agent,
+except with --service; shards always need one.`,
 		Examples: `
 			# one scheduler among all hosts
 			peer elect --restart scheduler -- /usr/local/bin/scheduler
@@ -69,7 +71,7 @@ environment, PEER_SHARD is the shard number (starting at 0) and PEER_SHARDS is K
 				Name: "shards", Kind: cmdline.Int,
 				Usage: fmt.Sprintf("run COMMAND once for each of `K` shards (at most %d); K must be the same on all hosts", maxShards),
 			},
-			cmdline.Flag{Name: "yield-on-drain", Kind: cmdline.Switch, Usage: "lead on a drained host only if no undrained host is waiting"},
+			cmdline.Flag{Name: "yield-on-drain", Kind: cmdline.Switch, Usage: "the default; with --yield-on-drain=false, the leader stays on a drained host"},
 			cmdline.Flag{Name: "priority", Kind: cmdline.Int, Usage: "preempt a leader whose priority is lower than `N` (default 0)"},
 			cmdline.Flag{Name: "service", Usage: "announce the leader, or each shard, as an instance of the service `NAME`"},
 			cmdline.Flag{Name: "port", Kind: cmdline.Int, Usage: "the instance listens on `PORT`; shard i listens on PORT + i"},
@@ -116,7 +118,8 @@ func runElect(inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	opts := runner.ElectOptions{Restart: inv.Bool("restart"), YieldOnDrain: inv.Bool("yield-on-drain"), Shards: inv.Int("shards")}
+	opts := runner.ElectOptions{Restart: inv.Bool("restart"), Shards: inv.Int("shards")}
+	opts.IgnoresDrain = inv.IsSet("yield-on-drain") && !inv.Bool("yield-on-drain")
 	opts.Priority = inv.Int("priority")
 	opts.PrefixOutput = inv.Bool("prefix-output")
 	opts.OnHUP = runner.HUPAction(inv.Flag("on-hup"))
@@ -134,6 +137,8 @@ func runElect(inv *invocation) error {
 			opts.Shards, maxShards, api.MaxShards)
 	case job.Slots > 0 && (opts.Shards > 0 || inv.IsSet("service")):
 		return exit.Usagef("--slots does not go with --shards or --service, which have one owner each: for several instances use --shards alone")
+	case opts.IgnoresDrain && (opts.Shards > 0 || inv.IsSet("service")):
+		return exit.Usagef("--yield-on-drain=false does not go with --shards or --service, which always leave a drained host: leave it out")
 	case inv.IsSet("stop-timeout") && job.StopTimeout < minGrace:
 		return exit.Usagef("--stop-timeout %v: want %v or more", job.StopTimeout, minGrace)
 	case !slices.Contains([]runner.HUPAction{"", runner.HUPStop, runner.HUPForward, runner.HUPRestart}, opts.OnHUP):

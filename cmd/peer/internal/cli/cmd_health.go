@@ -31,9 +31,7 @@ not respond within three seconds is neither live nor ready.
 With --election, it acts as a readiness probe for this host's candidate. The probe passes
 while the candidate is working or on standby. It fails if there is no candidate, if its
 commands or their checks keep failing, or if it has lost Redis or gossip while other
-candidates have not. Problems on other hosts do not count. For an election that is tracked
-only in Redis, the probe keeps its last result for the first 90 s of a Redis outage. After
-that the probe fails on every host, so never use it as a liveness probe.
+candidates have not. Problems on other hosts do not count.
 
 It needs no configuration and no shell, so it works in a container that has only this
 binary.`,

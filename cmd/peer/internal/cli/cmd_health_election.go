@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 )
 
@@ -22,12 +21,6 @@ func checkCandidate(ctx context.Context, c *api.Client, name string) error {
 	errNone := fmt.Errorf("%s has no candidate in the election %s", self.Node, name)
 	set, err := c.ShardSet(ctx, name)
 	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindNoElection {
-		if p.Holder != nil { // Redis is down, and this host's candidate was healthy until then
-			return nil
-		}
-		if all, _ := c.Shards(ctx); all.Unknown != nil {
-			return fmt.Errorf("the election %s is %s", name, describe.Unknown(all.Unknown))
-		}
 		return errNone
 	}
 	if err != nil {

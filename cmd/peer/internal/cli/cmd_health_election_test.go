@@ -32,7 +32,7 @@ func (s *site) wantReady(election, want string) {
 	}
 }
 
-func TestProbeKeepsItsResultWhileRedisRestarts(t *testing.T) {
+func TestProbePassesWhileRedisIsDown(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.wantReady("cron", "p0 p1")
 		s.Redis.Kill()
@@ -42,17 +42,14 @@ func TestProbeKeepsItsResultWhileRedisRestarts(t *testing.T) {
 		}
 		s.wantReady("typo", "")
 		s.Sleep(90 * time.Second)
-		s.wantReady("cron", "")
+		s.wantReady("cron", "p0 p1")
 	})
 }
 
-func TestProbeFailsCrashingWorkersWhileRedisRestarts(t *testing.T) {
+func TestProbeFailsCrashingWorkers(t *testing.T) {
 	withSite(t, func(s *site) {
 		close(s.crash)
 		s.Sleep(70 * time.Second)
-		s.wantReady("cron", "")
-		s.Redis.Kill()
-		s.Sleep(5 * time.Second)
 		s.wantReady("cron", "")
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/app/describe"
 )
 
 func shardsCommand() *cmdline.Command {
@@ -27,8 +26,8 @@ With NAME it lists each shard of that election: its owner, its fencing token, an
 long it has had that owner; -o name prints only the owners.
 A host whose candidate is not eligible is marked, and a note gives the reason.
 
-For elections that use --shards, --service or --yield-on-drain, the data comes from gossip.
-Other elections are read from the agent's Redis.
+The data comes from gossip, so an election is missing if none of its candidates has an agent.
+` + "`peer locks`" + ` shows its leader.
 
 With -o json it prints the body of GET /v1/shards (or /v1/shards/NAME), unchanged.`,
 		Examples: `
@@ -72,9 +71,7 @@ func runShards(inv *invocation) error {
 	if err != nil {
 		return err
 	}
-	if all.Incomplete != "" {
-		inv.Note("elections that are recorded only in Redis may be missing from this list: %s", output.Cell(all.Incomplete))
-	} else if len(all.Elections) == 0 && f.Kind == "table" {
+	if len(all.Elections) == 0 && f.Kind == "table" {
 		inv.Note("no election has candidates; start one with `peer elect --shards K NAME -- COMMAND`")
 	}
 	for _, election := range all.Elections {
@@ -115,11 +112,6 @@ func drawElections(t *output.Table, all api.Shards, wide bool) {
 			style = output.Bad
 		}
 		t.Add(style, election.Name, strconv.Itoa(len(election.Shards)), strconv.Itoa(len(election.Unowned)), election.Service, list)
-	}
-	if all.Unknown != nil {
-		for _, name := range all.Unknown.Names {
-			t.Add(output.Warn, name, "1", "?", "", describe.Unknown(all.Unknown))
-		}
 	}
 }
 

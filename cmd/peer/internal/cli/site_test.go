@@ -87,13 +87,14 @@ func (s *site) campaign(n *testcluster.Node, name, redisURL string) {
 		run.End(api.RunReport{Outcome: api.RunYielded, Reason: context.Cause(ctx).Error()})
 		return elector.Result{Outcome: rules.Stopped}
 	}
+	candidacy := api.Candidacy{ID: cfg.ID, State: &api.CandidateState{}}
 	if name == "db" {
-		service := &api.ElectedService{Name: name, Port: 9000, Check: "tcp://127.0.0.1:9000"}
-		campaign, err := n.Client().Stand(s.Context(), name, api.Candidacy{ID: cfg.ID, Service: service, State: &api.CandidateState{}})
-		s.must(err)
-		cfg.Announcer = campaign
+		candidacy.Service = &api.ElectedService{Name: name, Port: 9000, Check: "tcp://127.0.0.1:9000"}
 		cfg.Service = true
 	}
+	campaign, err := n.Client().Stand(s.Context(), name, candidacy)
+	s.must(err)
+	cfg.Announcer = campaign
 	candidate, err := elector.Start(s.Context(), cfg)
 	s.must(err)
 	s.stop[name+" on "+n.Name] = sync.OnceFunc(func() {

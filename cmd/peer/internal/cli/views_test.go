@@ -21,7 +21,7 @@ import (
 )
 
 // TestEveryViewReportsTheActualState sets up each situation and checks that every view on host p0 reports
-// it correctly. The election db has a service, while cron exists only in Redis. Initially p0 leads
+// it correctly. The election db has a service, while cron has none. Initially p0 leads
 // both, and p1 waits.
 func TestEveryViewReportsTheActualState(t *testing.T) {
 	for name, tt := range map[string]struct {
@@ -31,11 +31,11 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 		"healthy": {func(*site) {}, truth{db: "p0", cron: "p0", locks: "2 held"}},
 		"Redis is down": {
 			func(s *site) { s.Redis.Kill() },
-			truth{cause: "locks do not work", db: down, cron: unknown, locks: unknown},
+			truth{cause: "locks do not work", db: down, cron: down, locks: "unknown"},
 		},
 		"Redis hangs": {
 			func(s *site) { s.Redis.Pause() },
-			truth{cause: "locks do not work", db: down, cron: unknown, locks: unknown},
+			truth{cause: "locks do not work", db: down, cron: down, locks: "unknown"},
 		},
 		"a candidate alone lacks Redis": {
 			func(s *site) {
@@ -81,7 +81,7 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 		},
 		"a drain": {
 			func(s *site) { s.must(s.nodes[0].Client().Drain(s.Context(), "", "")) },
-			truth{db: "p1", cron: "p0", locks: "1 held", drained: true},
+			truth{db: "p1", cron: "p1", locks: "0 held", drained: true},
 		},
 		"the host has flapped": {
 			func(s *site) {
@@ -172,11 +172,8 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 	}
 }
 
-// An election's expected state is either the name of its working leader or one of these.
-const (
-	down    = "down"
-	unknown = "unknown"
-)
+// An election's expected state is either the name of its working leader or down.
+const down = "down"
 
 type truth struct {
 	cause    string // why the cluster is not ok, or ""
@@ -291,7 +288,7 @@ func (s *site) compare(want truth) {
 		s.must(err)
 		s.says("the lock's page", string(detail), "finished on p0", want.finished)
 	} else {
-		s.says("status", status, "^elections +2 known, 1 stalled; cannot check the rest", true)
+		s.says("status", status, "^elections +2 known, 2 stalled", true)
 		s.says("page", page, `"empty":false,"problem":"No service is running.*Redis is down`, true)
 		aboveTheLog, _, _ := strings.Cut(page, `"events":`)
 		shown := regexp.MustCompile(`"key":"[^"]*"`).ReplaceAllString(aboveTheLog, "")
@@ -300,14 +297,12 @@ func (s *site) compare(want truth) {
 
 	leads := 0
 	for name, state := range map[string]string{"db": want.db, "cron": want.cron} {
-		works := state != down && state != unknown
+		works := state != down
 		row := `"key":"` + name + `","name":"` + name + `","link":"[^"]*",`
 		s.says("status", status, name+" has no ", state == down)
 		s.says("doctor", doctor, name+" has no ", state == down)
 		s.says("metrics", metrics, `^peer_run_problem.*name="`+name+`"`, state == down)
 		s.says("page", page, row+`"state":"alive","note"`, works)
-		s.says("page", page, row+`"state":"suspect","note":"unknown: .* for 1m1`, state == unknown)
-		s.says("shards", shards, "^"+name+" .*unknown: .* for 1m1", state == unknown)
 		s.says("health "+name, fmt.Sprint(checkCandidate(s.Context(), client, name)), "<nil>", !strings.Contains(want.unready, name))
 		if works {
 			s.says("the workers", s.leaderOf(name), "^"+state+"$", true)

@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/sdnotify"
 	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/internal/app/elector/rules"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/base/retry"
 )
 
@@ -32,6 +33,9 @@ const yieldInterval = 40 * time.Millisecond
 func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectOptions) error {
 	sigs := catchSignals(o.OnHUP)
 	spec.unignoreStopSignal()
+	if o.IgnoresDrain {
+		spec.Command = lockinfo.StayingLeaderPrefix + spec.Command
+	}
 	var prefixer *prefixer
 	if o.PrefixOutput {
 		prefixer = newPrefixer(spec.Out)
@@ -59,17 +63,17 @@ func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectO
 	commands := newCommandRunner(spec, o, sigs)
 	cfg := elector.Config{
 		Name: spec.Name, ID: elector.NewID(), Shards: o.Shards, Service: o.Service != nil, Semaphore: spec.Slots > 0,
-		Priority: o.Priority, YieldInterval: yieldInterval, Check: o.Check,
+		Priority: o.Priority, IgnoresDrain: o.IgnoresDrain, YieldInterval: yieldInterval, Check: o.Check,
 		Locker: locks, Publisher: locks, Run: commands.run, RunWatchesLock: true,
 		Retryable:     staysCandidate,
 		DescribeError: spec.retryReason,
 		Notify:        notes.show,
 	}
-	if o.YieldOnDrain || o.Service != nil || o.Shards > 0 {
-		candidacy := api.Candidacy{ID: cfg.ID, Shards: o.Shards, Service: o.Service, State: &api.CandidateState{}}
-		if cfg.Announcer, err = campaign(ctx, connector, spec.Name, candidacy, sigs, notes); err != nil {
-			return err
-		}
+	candidacy := api.Candidacy{ID: cfg.ID, Shards: o.Shards, Service: o.Service, State: &api.CandidateState{}}
+	if o.Service == nil && o.Shards == 0 {
+		cfg.Announcer = startOptionalCampaign(ctx, connector, spec.Name, candidacy)
+	} else if cfg.Announcer, err = campaign(ctx, connector, spec.Name, candidacy, sigs, notes); err != nil {
+		return err
 	}
 	candidate, err := elector.Start(ctx, cfg)
 	if err == nil {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -18,6 +19,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/internal/app/elector/rules"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 )
 
 // maxConcurrentStarts bounds how many COMMANDs of shards start at the same time. More would only
@@ -137,7 +139,7 @@ func (c *commandRunner) runLeader(ctx context.Context, lock *electedLock, term e
 	signals, stop := c.subscribe()
 	ctl.Signals = signals
 	ctl.OnRunning = term.OnStarted
-	c.spec.Out.Note("elected %s, fence %d: %s runs here", output.Cell(lock.Name()), lock.Fence(), output.Cell(c.spec.Command))
+	c.spec.Out.Note("elected %s, fence %d: %s runs here", output.Cell(lock.Name()), lock.Fence(), output.Cell(c.program()))
 	err := lock.attempt.Run(ctx, lock.Hold, ctl)
 	stop()
 
@@ -169,7 +171,7 @@ func (c *commandRunner) runShard(ctx context.Context, lock *electedLock, term el
 	}
 	signals, stop := c.subscribe()
 	defer stop()
-	c.spec.Out.Note("owns %s, fence %d: %s runs here", output.Cell(lock.Name()), lock.Fence(), output.Cell(c.spec.Command))
+	c.spec.Out.Note("owns %s, fence %d: %s runs here", output.Cell(lock.Name()), lock.Fence(), output.Cell(c.program()))
 	err := lock.attempt.Run(ctx, lock.Hold, c.withCallbacks(Control{Env: env, Signals: signals, OnStarted: releaseSlot, OnRunning: term.OnStarted}))
 	if _, stopped := errors.AsType[*elector.StopError](err); stopped {
 		return elector.Result{Outcome: rules.Stopped}
@@ -189,4 +191,9 @@ func (s *Spec) resultOf(err error) elector.Result {
 		return elector.Result{Outcome: rules.Lost, Reason: s.retryReason(err)}
 	}
 	return elector.Result{Outcome: rules.Failed, Reason: s.retryReason(err)}
+}
+
+// program returns the name of COMMAND, for messages.
+func (c *commandRunner) program() string {
+	return strings.TrimPrefix(c.spec.Command, lockinfo.StayingLeaderPrefix)
 }

@@ -29,9 +29,9 @@ func (m *StateMachine) rosterText() string {
 	switch {
 	case !m.cfg.CanPublish:
 		return ""
-	case m.failures.hostFailing: // written even without the lock, so that agents see a crash loop
+	case m.failures.hostFailing: // written even without an agent, so that a leader does not yield to this candidate
 		return Failing.String()
-	case !m.cfg.HasAgent && !m.shards[0].phase.holdsLock():
+	case !m.hasAgent() && !m.shards[0].phase.holdsLock():
 		return "" // without an agent only the leader writes an entry, to save load on Redis
 	}
 	return m.assessHost().String()
@@ -39,19 +39,20 @@ func (m *StateMachine) rosterText() string {
 
 // mayQueue reports whether this candidate may join the queues of the locks.
 func (m *StateMachine) mayQueue() bool {
-	if !m.cfg.CanPublish || !m.cfg.HasAgent || !m.enabled(ruleShardCount) {
+	if !m.cfg.CanPublish || !m.hasAgent() || !m.enabled(ruleShardCount) {
 		return true
 	}
-	return m.admission.everAdmitted && m.admission.conflict == ""
+	admitted := m.admission.everAdmitted || !m.NeedsAgent()
+	return admitted && m.admission.conflict == ""
 }
 
-// mayStart reports whether a worker may start. A leader without an agent needs only its lock from
+// mayStart reports whether a worker may start. A leader without a service needs only its lock from
 // Redis, so it starts even if writing its roster entry has failed.
 func (m *StateMachine) mayStart() bool {
 	if !m.cfg.CanPublish || !m.enabled(ruleShardCount) {
 		return true
 	}
-	return m.admission.entryText != "" || (m.admission.writeFailed && !m.cfg.HasAgent)
+	return m.admission.entryText != "" || (m.admission.writeFailed && !m.NeedsAgent())
 }
 
 // CheckShardCount returns an error if this candidate must exit because gossip shows a candidate

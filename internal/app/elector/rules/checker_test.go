@@ -105,7 +105,7 @@ func TestDisablingAnyRuleViolatesAnInvariant(t *testing.T) {
 // one. Few random seeds produce this case.
 func TestDisablingDampingViolatesAnInvariant(t *testing.T) {
 	for disabled, wantMiss := range map[rule]bool{0: false, ruleDamping: true} {
-		w := newWorld(scenario{hostCount: 2, announced: true, noPosts: true}, rand.New(rand.NewPCG(1, 0)), disabled)
+		w := newWorld(scenario{hostCount: 2, announced: true, service: true, noPosts: true}, rand.New(rand.NewPCG(1, 0)), disabled)
 		w.run(settleTime)
 		for _, h := range w.allHosts {
 			w.change(h, "agent killed", true, func() { w.killAgent(h) })

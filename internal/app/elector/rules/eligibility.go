@@ -115,13 +115,14 @@ type assessment struct {
 
 // assessHost returns the eligibility of this host, ignoring failed workers and Redis errors.
 func (m *StateMachine) assessHost() assessment {
-	if !m.cfg.HasAgent {
-		return assessment{}
-	}
 	c := &m.connectivity
 	hostDrained := slices.Contains(c.view.Draining, c.view.Node)
 	isDrained := hostDrained || m.selfInView().Drained
 	switch {
+	case !m.NeedsAgent() && hostDrained && !m.cfg.IgnoresDrain:
+		return assessment{Drained, "this host is drained"}
+	case !m.NeedsAgent():
+		return assessment{}
 	case c.agentUnavailable() && (isDrained || m.reachedOrWakeAt(c.agentLostAt.Add(AgentRestartGrace))):
 		return assessment{Unreachable, "its agent does not announce it: " + c.agentError}
 	case c.isolated && m.cfg.Service && m.enabled(ruleIsolation):

@@ -66,7 +66,7 @@ func (m *StateMachine) OnRosterEntryWritten(text string) {
 // OnRosterFailed records that Redis failed to store the roster entry or to return the roster.
 func (m *StateMachine) OnRosterFailed(reason string) {
 	m.admission.writeFailed = true
-	if m.cfg.HasAgent {
+	if m.hasAgent() {
 		m.connectivity.redisError = reason
 	}
 }
@@ -144,6 +144,10 @@ func (m *StateMachine) OnLockLost(shard int) {
 	s.lockLost = true
 	m.planIsStale = true
 }
+
+// OnCheck records whether the health check of a running worker passes. A leader announces a failure, so that
+// the status can show it.
+func (m *StateMachine) OnCheck(shard int, passes bool) { m.shards[shard].checkFails = !passes }
 
 // OnWorkerHung records that the health check of a running worker has been failing for too long.
 func (m *StateMachine) OnWorkerHung(now time.Time, shard int, reason string) {

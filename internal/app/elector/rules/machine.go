@@ -10,13 +10,13 @@ import (
 
 // Config describes a candidate.
 type Config struct {
-	ID         string
-	Shards     int  // 0 elects a single leader
-	HasAgent   bool // an agent announces the candidate by gossip; required with Shards
-	Service    bool // the workers are instances of a service
-	Semaphore  bool // the lock has several holders, so none is announced as its owner
-	CanPublish bool // the candidate can publish its eligibility and its priority in Redis
-	Priority   int  // in a leader election, a higher priority displaces a lower one
+	ID           string
+	Shards       int  // 0 elects a single leader
+	Service      bool // the workers are instances of a service
+	Semaphore    bool // the lock has several holders, so none is announced as its owner
+	IgnoresDrain bool // a leader without a service stays on a drained host
+	CanPublish   bool // the candidate can publish its eligibility and its priority in Redis
+	Priority     int  // in a leader election, a higher priority displaces a lower one
 
 	// YieldInterval is the minimum time between two yields (voluntary releases of a shard). It
 	// spreads the starts of the workers at the successors.
@@ -149,6 +149,13 @@ func (m *StateMachine) Step(now time.Time) Decision {
 
 func (m *StateMachine) isLeaderElection() bool { return m.cfg.Shards == 0 }
 
+// NeedsAgent reports whether the candidate depends on gossip: shards are planned by it, and clients find a
+// service by it. Any other candidate needs only its lock.
+func (m *StateMachine) NeedsAgent() bool { return m.cfg.Shards > 0 || m.cfg.Service }
+
+// hasAgent reports whether an agent announces the candidate, or has done so.
+func (m *StateMachine) hasAgent() bool { return m.connectivity.view.Node != "" }
+
 // reachedOrWakeAt reports whether the time t has come. If not, it schedules a step at t.
 func (m *StateMachine) reachedOrWakeAt(t time.Time) bool {
 	if !m.now.Before(t) {
@@ -200,6 +207,9 @@ func (m *StateMachine) state() api.CandidateState {
 		state.Slot = s.fence
 	}
 	if m.isLeaderElection() {
+		if s := &m.shards[0]; s.checkFails && s.phase == running && !m.cfg.Semaphore {
+			state.Failing = []int{0}
+		}
 		return state
 	}
 	state.Failing = slices.DeleteFunc(m.failures.failingShards(), func(i int) bool { return m.shards[i].phase.isActive() })
@@ -259,7 +269,7 @@ func (m *StateMachine) notifyChanges() {
 		m.shards[i].resetQueuePolling()
 	}
 	switch {
-	case !m.cfg.HasAgent && m.cfg.Priority == 0: // the eligibility has no effect worth a message
+	case !m.hasAgent() && m.cfg.Priority == 0: // the eligibility has no effect worth a message
 	case current.Eligibility == Eligible:
 		m.notifyf(None, "this candidate is eligible again")
 	default:
@@ -275,8 +285,11 @@ func (m *StateMachine) notifyAgentChange() {
 	var text string
 	switch {
 	case !c.agentUnavailable() && m.lastAgentNote == "":
+	case c.agentMayRestart && !m.hasAgent(): // the host may have none
 	case !c.agentUnavailable():
 		text = "the agent announces this candidate again"
+	case c.agentMayRestart && !m.NeedsAgent():
+		text = "the agent is down; this candidate continues without it"
 	case c.agentMayRestart && !m.reachedOrWakeAt(c.agentLostAt.Add(AgentRestartGrace)):
 		text = fmt.Sprintf("the agent is down; this host will count as drained after %v", AgentRestartGrace)
 	default:

@@ -14,7 +14,11 @@ import (
 
 // newLeaderWorld returns hosts a, b and c, of which a leads and b is next in the queue. c is off.
 func newLeaderWorld(priorities ...int) *world {
-	w := newWorld(scenario{hostCount: 3, announced: true, priorities: priorities}, rand.New(rand.NewPCG(1, 0)), 0)
+	return startLeaderWorld(scenario{hostCount: 3, announced: true, priorities: priorities})
+}
+
+func startLeaderWorld(s scenario) *world {
+	w := newWorld(s, rand.New(rand.NewPCG(1, 0)), 0)
 	w.allHosts[1].off = true
 	w.allHosts[2].off = true
 	w.run(2 * time.Second)
@@ -135,18 +139,20 @@ func TestShardThatBouncesAtStartMovesAfterTheYieldDelay(t *testing.T) {
 	}
 }
 
-func TestLongAgentOutageCountsAsDrain(t *testing.T) {
-	w := newLeaderWorld()
-	w.change(w.allHosts[0], "agent stops", true, func() { w.stopAgent(w.allHosts[0]) })
-	w.run(AgentRestartGrace - 100*ms)
-	wantLeader(t, w, "a")
-	w.run(2 * time.Second)
-	wantLeader(t, w, "b")
+func TestLongAgentOutageMovesOnlyTheLeaderOfAService(t *testing.T) {
+	for service, want := range map[bool]string{true: "b", false: "a"} {
+		w := startLeaderWorld(scenario{hostCount: 3, announced: true, service: service})
+		w.change(w.allHosts[0], "agent stops", true, func() { w.stopAgent(w.allHosts[0]) })
+		w.run(AgentRestartGrace - 100*ms)
+		wantLeader(t, w, "a")
+		w.run(2 * time.Second)
+		wantLeader(t, w, want)
+	}
 }
 
 func TestAgentOutageIsReportedOnce(t *testing.T) {
 	view := api.Election{Node: "a"}
-	m := New(Config{ID: "1", HasAgent: true}, view)
+	m := New(Config{ID: "1", Service: true}, view)
 	told := func(at time.Duration) string {
 		var texts []string
 		for _, a := range m.Step(simEpoch.Add(at)).Actions {
@@ -194,7 +200,7 @@ func TestShardOwnershipIsWithdrawnBeforeWorkerStopsOrRestarts(t *testing.T) {
 			does := func(d Decision) bool {
 				return slices.ContainsFunc(d.Actions, func(a Action) bool { return a.Kind == next })
 			}
-			m := New(Config{ID: "1", Shards: 1, HasAgent: true, Service: true}, view())
+			m := New(Config{ID: "1", Shards: 1, Service: true}, view())
 			m.Step(simEpoch)
 			m.OnGranted(0, 7)
 			m.OnView(view(m.Step(simEpoch).OwnedShards...))

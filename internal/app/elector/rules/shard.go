@@ -53,6 +53,7 @@ type shardState struct {
 	lockLost          bool          // the lock has been lost
 	startedAt         time.Time     // when the worker started
 	workerAlive       bool          // the worker has not ended
+	checkFails        bool          // the worker fails its health check
 	withdrawnAt       time.Time     // when the withdrawing phase began
 	restartPending    bool          // start the worker again after the withdrawing phase
 	stopReason        string        // why the worker is stopped
@@ -154,7 +155,7 @@ func (m *StateMachine) shouldQueueAsBackup(i int) bool {
 // stepGranted starts the worker, unless a better candidate waits.
 func (m *StateMachine) stepGranted(i int) {
 	s := &m.shards[i]
-	if m.admission.conflict != "" && !m.cfg.HasAgent {
+	if m.admission.conflict != "" && !m.hasAgent() {
 		m.admission.conflict = "" // check the number of shards again after the next grant
 		s.pauseAfterRelease = conflictPause
 		s.phase = ended
@@ -188,6 +189,7 @@ func (m *StateMachine) start(i int) {
 	s.phase = running
 	s.startedAt = m.now
 	s.workerAlive = true
+	s.checkFails = false
 	s.restartPending = false
 	s.queue = nil
 	m.planIsStale = true

@@ -77,7 +77,7 @@ func (w *world) startProcess(h *host) {
 		view = w.view(h)
 	}
 	p.machine = New(Config{
-		ID: p.id, Shards: p.shardCount, HasAgent: w.announced, Service: w.service, CanPublish: !w.noPosts,
+		ID: p.id, Shards: p.shardCount, Service: w.service, CanPublish: !w.noPosts,
 		Priority: h.priority, YieldInterval: 20 * ms, Random: w.rng.Float64,
 	}, view)
 	p.machine.disabled = w.disabled

@@ -29,7 +29,7 @@ func (j *invariantChecker) observeVerdicts() {
 	w := j.w
 	for _, h := range w.allHosts {
 		// An agent that sees no candidates does not know that the election exists.
-		if w.announced && (!h.agent.up || len(w.view(h).Candidates) == 0) {
+		if !h.agent.up || len(w.view(h).Candidates) == 0 {
 			delete(j.verdicts, h)
 			continue
 		}
@@ -37,7 +37,7 @@ func (j *invariantChecker) observeVerdicts() {
 			j.verdicts[h] = &verdictRecord{still: map[int]time.Time{}, running: map[int]time.Time{}}
 		}
 		v := j.verdicts[h]
-		stalled := j.stalledAt(h, v)
+		stalled := v.watch.Observe(w.now, w.shards, w.view(h).Candidates, nil).Shards
 		for shard := range max(w.shards, 1) {
 			still := conditionDuration(v.still, shard, w.now, j.isStalled(shard))
 			running := conditionDuration(v.running, shard, w.now, j.runsInView(h, shard) && slices.Contains(stalled, shard))
@@ -51,18 +51,6 @@ func (j *invariantChecker) observeVerdicts() {
 			}
 		}
 	}
-}
-
-func (j *invariantChecker) stalledAt(h *host, v *verdictRecord) []int {
-	w := j.w
-	if w.announced {
-		return v.watch.Observe(w.now, w.shards, w.view(h).Candidates, nil).Shards
-	}
-	lock := w.redis.inspect(w.redis.lockOf(&process{}, 0))
-	if stall.DetectWithoutAgent(w.now, lock, inspectPosts(w.redis.roster)).IsZero() {
-		return nil
-	}
-	return []int{0}
 }
 
 // conditionDuration returns for how long a condition has been true of a shard.
@@ -90,8 +78,7 @@ func (j *invariantChecker) isStalled(shard int) bool {
 			return false
 		}
 	}
-	// A plain election is invisible in Redis once all its candidates are gone or cut off.
-	return w.announced || slices.ContainsFunc(w.redis.roster, func(l *lease) bool { return !l.lost && l.process.reachesRedis() })
+	return true
 }
 
 // runsInView reports whether a healthy worker runs a shard, on a host that the agent of h can see.
@@ -100,5 +87,5 @@ func (j *invariantChecker) runsInView(h *host, shard int) bool {
 	if k == nil || k.unhealthy || k.stopping || k.process.shardCount != j.w.shards {
 		return false
 	}
-	return !j.w.announced || (k.process.attached && canGossip(h, k.process.host))
+	return k.process.attached && canGossip(h, k.process.host)
 }

@@ -47,7 +47,7 @@ func (m *StateMachine) needsRoster(shard int) bool {
 // already runs is kept: the worker soon either fails too, or shows that the host has recovered.
 func (m *StateMachine) holderEligibility(shard int) assessment {
 	aboutToStart := m.shards[shard].phase == granted && m.failures.trial != shard
-	if m.cfg.HasAgent && m.failures.hostFailing && aboutToStart {
+	if m.hasAgent() && m.failures.hostFailing && aboutToStart {
 		return assessment{Failing, "the workers here keep failing"}
 	}
 	return m.assessHost()
@@ -83,7 +83,7 @@ func (m *StateMachine) yieldReason(shard int, q Queue) string {
 	damped := m.shards[shard].damping.blocksYield(m.now)
 	for _, w := range q.Lock.Waiters {
 		eligibility, known := q.Eligibility(w, m.connectivity.view, m.connectivity.agentUnavailable())
-		// In a leader election, a waiter that runs without --yield-on-drain is neither in gossip
+		// In a leader election, a waiter without an agent is neither in gossip
 		// nor on the roster. Such an unknown waiter counts as eligible.
 		better := eligibility < own.Eligibility && (known || m.isLeaderElection())
 		// Two candidates that both publish their eligibility agree on which is better. The lock

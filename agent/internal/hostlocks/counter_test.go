@@ -1,4 +1,4 @@
-package election
+package hostlocks
 
 import (
 	"context"
@@ -11,22 +11,20 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestFinderLimitsRedisScansAndCallerWaits(t *testing.T) {
+func TestCounterLimitsRedisScansAndCallerWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const took = 2 * time.Second
 		var scans atomic.Int32
-		f := NewFinder(func(_ context.Context, onReply func()) ([]api.Lock, error) {
+		c := NewCounter(func(_ context.Context, onReply func()) ([]api.Lock, error) {
 			scans.Add(1)
 			scanFor(took, onReply)
 			return []api.Lock{
 				{Name: "backup"},
-				{Name: "mail", Holder: &api.LockHolder{}},
-				{Name: "scheduler", Holder: &api.LockHolder{}},
-				{Name: api.RosterLock("mail"), Slots: 1_000_012},
-				{Name: api.RosterLock("scheduler"), Slots: 1_000_000},
+				{Name: "scheduler", Holder: &api.LockHolder{Node: "a"}},
+				{Name: api.RosterLock("scheduler"), Holder: &api.LockHolder{Node: "a"}},
 			}, nil
 		})
-		defer f.Close()
+		defer c.Close()
 		wantScans := func(when string, want int32) {
 			t.Helper()
 			synctest.Wait()
@@ -39,23 +37,23 @@ func TestFinderLimitsRedisScansAndCallerWaits(t *testing.T) {
 
 		start := time.Now()
 		for range 3 {
-			if f.Find(100*time.Millisecond, 1).Err == nil {
-				t.Error("Find succeeded before the first scan ended, want an error")
+			if c.Count(100*time.Millisecond, 1).Err == nil {
+				t.Error("Count succeeded before the first scan ended, want an error")
 			}
 		}
 		if waited := time.Since(start); waited != 100*time.Millisecond {
 			t.Errorf("three requests waited for %v, want 100ms in total", waited)
 		}
 		time.Sleep(took)
-		if got := f.Find(0, 1); len(got.Elections) != 1 || got.Elections[0].Name != "scheduler" {
-			t.Errorf(`Find = %+v, want only the election named "scheduler"`, got)
+		if got := c.Count(0, 1); got.ByNode["a"].Held != 1 {
+			t.Errorf(`Count = %+v, want one lock on a`, got)
 		}
 		wantScans("within the pause", 1)
 
 		time.Sleep(scanPauseFactor * took)
-		f.Find(0, 1000)
+		c.Count(0, 1000)
 		wantScans("in a cluster of 1,000", 1)
-		f.Find(0, 1)
+		c.Count(0, 1)
 		wantScans("after the pause", 2)
 	})
 }
@@ -89,17 +87,17 @@ func TestPauseBetweenScansFollowsTheirCost(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var starts []time.Time
-				f := NewFinder(func(ctx context.Context, onReply func()) ([]api.Lock, error) {
+				c := NewCounter(func(ctx context.Context, onReply func()) ([]api.Lock, error) {
 					starts = append(starts, time.Now())
 					scanFor(tt.busy, onReply)
 					time.Sleep(tt.frozen)
 					return tt.locks, errors.Join(tt.err, ctx.Err())
 				})
-				defer f.Close()
-				firstEnd := f.Find(time.Hour, agents).At
+				defer c.Close()
+				firstEnd := c.Count(time.Hour, agents).At
 				for len(starts) < 2 {
 					time.Sleep(time.Second)
-					f.Find(time.Hour, agents)
+					c.Count(time.Hour, agents)
 				}
 				if got := starts[1].Sub(firstEnd); got != tt.want {
 					t.Errorf("pause = %v, want %v", got, tt.want)

@@ -1,4 +1,5 @@
-package election
+// Package hostlocks counts how many locks each host holds and waits for.
+package hostlocks
 
 import (
 	"context"
@@ -31,110 +32,94 @@ var errScanning = errors.New("the list of locks is still being read from Redis")
 // locks, it returns some of them together with an error.
 type ListFunc func(ctx context.Context, onReply func()) ([]api.Lock, error)
 
-// A Finder discovers Redis-only elections: leader elections that exist only as locks in Redis and
-// are not announced by gossip. Finding them takes a scan of all Redis keys, so the Finder scans
-// only on request, and concurrent requests share one scan. A Finder is safe for concurrent use.
-type Finder struct {
+// A Counter counts the locks of each host. That takes a scan of all Redis keys, so it scans only on
+// request, and concurrent requests share one scan. A Counter is safe for concurrent use.
+type Counter struct {
 	list ListFunc
 	ctx  context.Context
 	stop context.CancelFunc
 
-	mu           sync.Mutex
-	last         ScanResult
-	lastComplete ScanResult
-	lastCost     time.Duration // how long the last scan kept Redis busy
-	lastFailed   bool          // the last scan has no result, not even a partial one
-	scanStart    time.Time     // when the running scan began
-	scanDone     chan struct{} // closed when the running scan ends; nil if none runs
+	mu         sync.Mutex
+	last       ScanResult
+	lastCost   time.Duration // how long the last scan kept Redis busy
+	lastFailed bool          // the last scan has no result, not even a partial one
+	scanStart  time.Time     // when the running scan began
+	scanDone   chan struct{} // closed when the running scan ends; nil if none runs
 }
 
 // ScanResult is the result of a scan.
 type ScanResult struct {
-	Elections []RedisOnly
-	ByNode    map[string]api.HostLocks // without the internal locks of elections
-	At        time.Time                // when the scan ended
-	Err       error
+	ByNode map[string]api.HostLocks // without the internal locks of elections
+	At     time.Time                // when the scan ended
+	Err    error
 }
 
-// NewFinder returns a Finder that searches the locks that list returns.
-func NewFinder(list ListFunc) *Finder {
+// NewCounter returns a Counter of the locks that list returns.
+func NewCounter(list ListFunc) *Counter {
 	ctx, stop := context.WithCancel(context.Background())
-	return &Finder{list: list, ctx: ctx, stop: stop}
+	return &Counter{list: list, ctx: ctx, stop: stop}
 }
 
 // Close cancels a running scan and waits for it.
-func (f *Finder) Close() {
-	f.mu.Lock()
-	f.stop()
-	scanning := f.scanDone
-	f.mu.Unlock()
+func (c *Counter) Close() {
+	c.mu.Lock()
+	c.stop()
+	scanning := c.scanDone
+	c.mu.Unlock()
 	if scanning != nil {
 		<-scanning
 	}
 }
 
-// Find returns the newest result. It starts a scan if one is due, and waits for a running scan
+// Count returns the newest result. It starts a scan if one is due, and waits for a running scan
 // until that scan has run for maxWait. agents is the number of agents that may be scanning the
 // same Redis server. The pause between scans is multiplied by that number, so that together they
 // load Redis no more than one agent would.
-func (f *Finder) Find(maxWait time.Duration, agents int) ScanResult {
-	f.mu.Lock()
-	if f.lastFailed {
+func (c *Counter) Count(maxWait time.Duration, agents int) ScanResult {
+	c.mu.Lock()
+	if c.lastFailed {
 		agents = 1 // or a large cluster would report the error long after Redis has recovered
 	}
-	pause := max(minScanInterval, scanPauseFactor*f.lastCost*time.Duration(agents))
-	if f.scanDone == nil && f.ctx.Err() == nil && time.Since(f.last.At) >= pause {
-		f.scanDone = make(chan struct{})
-		f.scanStart = time.Now()
-		go f.scan()
+	pause := max(minScanInterval, scanPauseFactor*c.lastCost*time.Duration(agents))
+	if c.scanDone == nil && c.ctx.Err() == nil && time.Since(c.last.At) >= pause {
+		c.scanDone = make(chan struct{})
+		c.scanStart = time.Now()
+		go c.scan()
 	}
-	scanning := f.scanDone
-	left := maxWait - time.Since(f.scanStart)
-	f.mu.Unlock()
+	scanning := c.scanDone
+	left := maxWait - time.Since(c.scanStart)
+	c.mu.Unlock()
 	if scanning != nil && left > 0 {
 		select {
 		case <-scanning:
 		case <-time.After(left):
 		}
 	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if time.Since(f.last.At) > pause+scanResultTTL {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.last.At) > pause+scanResultTTL {
 		return ScanResult{Err: errScanning}
 	}
-	return f.last
+	return c.last
 }
 
-// LastRead returns the result of the last complete scan, or an empty one if it is older than within.
-func (f *Finder) LastRead(within time.Duration) ScanResult {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if time.Since(f.lastComplete.At) > within {
-		return ScanResult{}
-	}
-	return f.lastComplete
-}
-
-func (f *Finder) scan() {
+func (c *Counter) scan() {
 	var longestWait time.Duration
 	lastReply := time.Now()
 	endWait := func() {
 		longestWait = max(longestWait, time.Since(lastReply))
 		lastReply = time.Now()
 	}
-	locks, err := f.list(f.ctx, endWait)
+	locks, err := c.list(c.ctx, endWait)
 	endWait()
-	found := ScanResult{Elections: FindRedisOnly(locks, time.Now()), ByNode: countByNode(locks), At: time.Now(), Err: err}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.last = found
-	if err == nil {
-		f.lastComplete = found
-	}
-	f.lastFailed = err != nil && len(locks) == 0
-	f.lastCost = time.Since(f.scanStart) - longestWait + min(longestWait, stallCost)
-	close(f.scanDone)
-	f.scanDone = nil
+	found := ScanResult{ByNode: countByNode(locks), At: time.Now(), Err: err}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.last = found
+	c.lastFailed = err != nil && len(locks) == 0
+	c.lastCost = time.Since(c.scanStart) - longestWait + min(longestWait, stallCost)
+	close(c.scanDone)
+	c.scanDone = nil
 }
 
 func countByNode(locks []api.Lock) map[string]api.HostLocks {
