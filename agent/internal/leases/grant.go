@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/internal/base/rideout"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -34,16 +35,25 @@ func (t *Table) waitForGrant(ctx context.Context, u access.User, name string, q 
 			cancel(err)
 		}
 	}
-	g, err := lockinfo.KeepWaiting(waitCtx, &lockinfo.Wait{Limit: q.wait, TTL: q.ttl, OnRetry: onRetry}, func(wait time.Duration) (grant, error) {
+	w := lockinfo.NewWait(q.wait, q.ttl, onRetry)
+	for {
 		rest := q
-		rest.wait = wait
-		rest.waited = q.wait - wait
-		return t.requestGrant(ctx, u, name, rest, emit)
-	})
-	if errors.Is(err, lockinfo.ErrGrantLost) {
-		return grant{}, redisProblem(err)
+		rest.wait = w.Left()
+		rest.waited = q.wait - rest.wait
+		g, err := t.requestGrant(ctx, u, name, rest, emit)
+		if err == nil {
+			return g, nil
+		}
+		pause, err := w.PauseAfter(err)
+		switch {
+		case errors.Is(err, lockinfo.ErrGrantLost):
+			return grant{}, redisProblem(err)
+		case err != nil:
+			return grant{}, err
+		case !retry.Sleep(waitCtx, pause):
+			return grant{}, context.Cause(waitCtx)
+		}
 	}
-	return g, err
 }
 
 // requestGrant makes one attempt for waitForGrant. Each attempt has a lease id of its own, because

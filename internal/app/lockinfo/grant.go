@@ -28,53 +28,67 @@ var requeueBackoff = retry.Backoff{First: 100 * time.Millisecond, Max: time.Seco
 // maxLostGrants ends a wait in which no grant can be renewed in time. Fewer losses may be outages.
 const maxLostGrants = 3
 
-// A Wait is a wait for a lock that may take several requests.
+// A Wait has the rules of a wait for a lock that may take several requests. It continues after a lost grant, and
+// also after an outage of Redis if it has been queued, since a waiter that had stayed in the queue would have outlasted it.
 type Wait struct {
-	Limit   time.Duration // negative for none
-	TTL     time.Duration
-	OnRetry func(why error) // called for each lost grant, and when an outage begins
-
 	// Queued is true once a request has been in the lock's queue, or has been granted the lock.
-	// KeepWaiting notices a grant, but the request must set the field when it joins the queue.
+	// PauseAfter notices a grant, but the caller must set the field when a request joins the queue.
 	Queued bool
+
+	limit, ttl time.Duration
+	onRetry    func(why error)
+	began      time.Time // zero before the first request
+	failures   int
+	losses     int
+	inOutage   bool
 }
 
-// KeepWaiting calls request with the rest of w's time. It calls it again after a lost grant, and also after an
-// outage of Redis if w has been queued, since a waiter that had stayed in the queue would have outlasted it.
-func KeepWaiting[T any](ctx context.Context, w *Wait, request func(wait time.Duration) (T, error)) (T, error) {
-	began := time.Now()
-	left := w.Limit
-	losses := 0
-	inOutage := false
-	for failures := 0; ; failures++ {
-		result, err := request(left)
-		lost := errors.Is(err, ErrGrantLost)
-		w.Queued = w.Queued || lost
-		interrupted := w.Queued && isOutage(err)
-		if !lost && !interrupted {
-			return result, err
-		}
-		if lost && !errors.Is(err, ErrNotClaimed) {
-			losses++
-		}
-		if losses == maxLostGrants {
-			return result, fmt.Errorf("%w; that has happened %d times, so raise the time to live, because %v seems too short for the way to Redis", err, losses, w.TTL)
-		}
-		pause := requeueBackoff.Jittered(failures)
-		if w.Limit >= 0 && w.Limit-time.Since(began) <= pause {
-			return result, err
-		}
-		if lost || !inOutage {
-			w.OnRetry(err)
-		}
-		inOutage = interrupted
-		if !retry.Sleep(ctx, pause) {
-			return result, context.Cause(ctx)
-		}
-		if w.Limit >= 0 {
-			left = max(w.Limit-time.Since(began), 0)
-		}
+// NewWait returns a Wait that lasts for limit from its first request, or without a limit if that is negative. It
+// calls onRetry for each lost grant, and when an outage begins.
+func NewWait(limit, ttl time.Duration, onRetry func(why error)) *Wait {
+	return &Wait{limit: limit, ttl: ttl, onRetry: onRetry}
+}
+
+// Left returns how long the request that begins now may wait. It is negative if there is no limit.
+func (w *Wait) Left() time.Duration {
+	if w.limit < 0 {
+		return w.limit
 	}
+	if w.began.IsZero() {
+		w.began = time.Now()
+		return w.limit
+	}
+	return max(w.limit-time.Since(w.began), 0)
+}
+
+// Outlasts reports whether w has time left after pause.
+func (w *Wait) Outlasts(pause time.Duration) bool { return w.limit < 0 || w.Left() > pause }
+
+// PauseAfter returns how long to pause before the request that follows the failure err, or else the error
+// that ends the wait.
+func (w *Wait) PauseAfter(err error) (time.Duration, error) {
+	lost := errors.Is(err, ErrGrantLost)
+	w.Queued = w.Queued || lost
+	interrupted := w.Queued && isOutage(err)
+	if !lost && !interrupted {
+		return 0, err
+	}
+	if lost && !errors.Is(err, ErrNotClaimed) {
+		w.losses++
+	}
+	if w.losses == maxLostGrants {
+		return 0, fmt.Errorf("%w; that has happened %d times, so raise the time to live, because %v seems too short for the way to Redis", err, w.losses, w.ttl)
+	}
+	pause := requeueBackoff.Jittered(w.failures)
+	if !w.Outlasts(pause) {
+		return 0, err
+	}
+	if lost || !w.inOutage {
+		w.onRetry(err)
+	}
+	w.failures++
+	w.inOutage = interrupted
+	return pause, nil
 }
 
 // TopUp calls l.TopUp for a request that began at began with this wait. While Redis is silent and the

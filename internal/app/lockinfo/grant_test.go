@@ -1,7 +1,6 @@
 package lockinfo_test
 
 import (
-	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -11,7 +10,7 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-func TestKeepWaitingRepeatsOnlyWhatAQueuedWaiterWouldOutlast(t *testing.T) {
+func TestWaitRepeatsOnlyWhatAQueuedWaiterWouldOutlast(t *testing.T) {
 	const requestTime = 10 * time.Second
 	lost := lockinfo.GrantLost(lockclient.ErrLost)
 	unclaimed := lockinfo.ErrNotClaimed
@@ -39,22 +38,25 @@ func TestKeepWaitingRepeatsOnlyWhatAQueuedWaiterWouldOutlast(t *testing.T) {
 				end := time.Now().Add(tt.wait)
 				requests := 0
 				reports := 0
-				w := &lockinfo.Wait{Limit: tt.wait, Queued: tt.queued, OnRetry: func(error) { reports++ }}
-				_, err := lockinfo.KeepWaiting(t.Context(), w, func(wait time.Duration) (any, error) {
+				w := lockinfo.NewWait(tt.wait, time.Second, func(error) { reports++ })
+				w.Queued = tt.queued
+				var err error
+				for err == nil && requests < len(tt.results) {
 					want := tt.wait
 					if want >= 0 {
 						want = time.Until(end)
 					}
-					if wait != want {
+					if wait := w.Left(); wait != want {
 						t.Errorf("request %d may wait for %v, want %v", requests, wait, want)
 					}
 					time.Sleep(requestTime)
 					requests++
-					if requests > len(tt.results) {
-						return nil, context.Canceled
+					if failure := tt.results[requests-1]; failure != nil {
+						var pause time.Duration
+						pause, err = w.PauseAfter(failure)
+						time.Sleep(pause)
 					}
-					return nil, tt.results[requests-1]
-				})
+				}
 				want := tt.results[len(tt.results)-1]
 				if !errors.Is(err, want) || requests != len(tt.results) || reports != tt.reports {
 					t.Errorf("got %v after %d requests and %d reports, want %v after %d and %d", err, requests, reports, want, len(tt.results), tt.reports)

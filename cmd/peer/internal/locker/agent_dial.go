@@ -14,28 +14,36 @@ const agentDialTimeout = 2 * time.Second
 
 type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
-// A leaseDialer dials the agent for the requests of one lock lease. It keeps to the network of its first
-// connection, because the agent takes a caller on the Unix socket and one on TCP for different users. Falling
+// A leaseDialer dials the agent for the requests of one lock lease. It keeps to the network on which the agent has
+// accepted the request, because the agent takes a caller on the Unix socket and one on TCP for different users. Falling
 // back to TCP while the agent restarts would also be unsafe: any user can listen on the port of a stopped agent.
 type leaseDialer struct {
 	connect dialFunc
 
-	mu           sync.Mutex
-	firstNetwork string // the network of the first connection
+	mu      sync.Mutex
+	network string // of the last connection
+	isFixed bool
+}
+
+// keepNetwork refuses every other network than that of the last connection.
+func (d *leaseDialer) keepNetwork() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.isFixed = true
 }
 
 func (d *leaseDialer) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	d.mu.Lock()
-	first := d.firstNetwork
+	isRefused := d.isFixed && network != d.network
 	d.mu.Unlock()
-	if first != "" && network != first {
+	if isRefused {
 		return nil, fmt.Errorf("the agent's socket: %w", fs.ErrNotExist)
 	}
 	conn, err := d.connect(ctx, network, addr)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err == nil && d.firstNetwork == "" {
-		d.firstNetwork = network
+	if err == nil && !d.isFixed {
+		d.network = network
 	}
 	return conn, err
 }

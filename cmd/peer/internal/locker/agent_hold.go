@@ -50,6 +50,7 @@ func (c *inheritedConn) closeFully() {
 type agentHold struct {
 	client *api.Client
 	name   string
+	dialer leaseDialer
 	cancel context.CancelCauseFunc
 	lost   chan struct{} // closed when the lock is lost
 	ended  chan struct{} // closed when the goroutine ends
@@ -57,7 +58,6 @@ type agentHold struct {
 	// These fields come from the events of the wait. Other goroutines may read them only after
 	// ended is closed.
 	gotWaitEvent bool
-	wasQueued    bool
 	wasOffered   bool
 	position     int
 	waitReason   string
@@ -85,6 +85,9 @@ func (h *agentHold) readEvents(ctx context.Context, o api.LockOptions, result ch
 	}()
 	held := false
 	for e, err := range h.client.Hold(ctx, h.name, o) {
+		if err == nil {
+			h.dialer.keepNetwork()
+		}
 		switch {
 		case err != nil && !held:
 			result <- err
@@ -119,6 +122,16 @@ func (h *agentHold) claim(ctx context.Context, leaseID string) {
 	h.leaseID = leaseID // first, or the dialer would take the renewal's connection for that of the hold
 	h.mu.Unlock()
 	_, _ = h.client.Renew(ctx, h.apiLease())
+}
+
+// declineOffer releases an offered lease whose agent has ended. Otherwise the next request would queue behind it.
+func (h *agentHold) declineOffer(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, restart.ReleaseWindow)
+	defer cancel()
+	h.mu.Lock()
+	h.resumable = true
+	h.mu.Unlock()
+	_, _ = h.retryAcrossRestart(ctx, h.client.Release) // if that fails, the lease expires
 }
 
 // extend records a grant or a renewal of the lease, or the error of a failed renewal.

@@ -51,7 +51,7 @@ func (w *silenceWatch) run(ctx context.Context) error {
 		}
 		w.mu.Unlock()
 		if givesUp {
-			return &NoAgentError{Addr: addr, Err: fmt.Errorf("%w for %v", ErrAgentSilent, waited.Round(time.Second)), HasWaited: true}
+			return &NoAgentError{Addr: addr, Err: fmt.Errorf("%w for %v", ErrAgentSilent, waited.Round(time.Second))}
 		}
 		isReported = isSilent
 	}

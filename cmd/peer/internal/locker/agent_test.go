@@ -42,6 +42,7 @@ type scriptedAgent struct {
 	holds     atomic.Int32
 	openHolds atomic.Int32
 	claims    atomic.Int32
+	releases  atomic.Int32
 	isLive    bool // it responds to /livez
 
 	redisDownFor time.Duration // if set, reads fail and a release succeeds after this time
@@ -80,6 +81,9 @@ func (a *scriptedAgent) serve(conn net.Conn) {
 	isProbe := err == nil && r.URL.Path == "/livez"
 	if isClaim {
 		a.claims.Add(1)
+	}
+	if err == nil && r.Method == http.MethodDelete {
+		a.releases.Add(1)
 	}
 	switch {
 	case isClaim, isProbe && a.isLive:
@@ -136,7 +140,7 @@ func withAgent(t *testing.T, scripts [][]string, f func(*testing.T, Locker, *scr
 	})
 }
 
-func TestAcquireThroughTheAgentHandlesQueuesRestartsAndHangs(t *testing.T) {
+func TestAcquireThroughTheAgentHandlesQueuesAndHangs(t *testing.T) {
 	for name, tt := range map[string]struct {
 		scripts [][]string
 		granted bool
@@ -147,7 +151,6 @@ func TestAcquireThroughTheAgentHandlesQueuesRestartsAndHangs(t *testing.T) {
 		"no agent":       {nil, false, 0, ""},
 		"a hung agent":   {[][]string{{}}, false, 10*time.Second + agentReplyTimeout, "agent ended;"},
 		"after its turn": {[][]string{{lineWaiting, lineAcquired}}, true, time.Millisecond, "position 3;"},
-		"over a restart": {[][]string{{lineWaiting, lineExit}, {lineAcquired}}, true, time.Millisecond + AgentRetryInterval, "position 3;agent ended;"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withAgent(t, tt.scripts, func(t *testing.T, locks Locker, _ *scriptedAgent) {

@@ -33,18 +33,17 @@ type Request struct {
 	SilentAgentLimit time.Duration
 }
 
-// newWait returns the wait that r asks for.
-func (r Request) newWait(o Observer) *lockinfo.Wait {
-	w := &lockinfo.Wait{Limit: r.Wait, TTL: r.TTL, OnRetry: o.Retrying}
+// Limit returns how long r waits for the lock. It is negative if there is no limit.
+func (r Request) Limit() time.Duration {
 	if r.WaitForever {
-		w.Limit = lockinfo.WaitForever
+		return lockinfo.WaitForever
 	}
-	return w
+	return r.Wait
 }
 
 // A Locker acquires locks, directly in Redis or through the agent of this host.
 type Locker interface {
-	// Acquire gets the lock, and waits as long as r allows. It returns the errors of package
+	// Acquire makes one request for the lock, which waits as long as r allows. It returns the errors of package
 	// lockclient or of the agent's client, a *NoAgentError or lockinfo.ErrGrantLost.
 	Acquire(ctx context.Context, r Request, o Observer) (Hold, error)
 	// Inspect returns the holders and waiters of the lock name.
@@ -136,9 +135,9 @@ func AgentGone(err error) bool {
 
 // A NoAgentError means that there is no way to Redis: neither settings nor an agent.
 type NoAgentError struct {
-	Addr      string
-	Err       error
-	HasWaited bool // the request has already waited for Request.SilentAgentLimit
+	Addr        string
+	Err         error
+	HasAnswered bool // the agent has ended during the request, so it may be restarting
 }
 
 func (e *NoAgentError) Error() string {

@@ -65,18 +65,16 @@ func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 	// With this mark, a wait that ends during an outage reports the outage, as it does in the agent. Its time
 	// of 0 allows no retries.
 	marked := rideout.AllowFor(ctx, 0)
-	return lockinfo.KeepWaiting(ctx, r.newWait(o), func(wait time.Duration) (Hold, error) {
-		began := time.Now()
-		lock, err := lockinfo.AcquireWithin(marked, l.client, r.Name, wait, redisReplyTimeout, errWaitTimeout, opts)
-		if err != nil {
-			return nil, l.explain(err)
-		}
-		lockinfo.TopUp(ctx, lock, began, wait)
-		if loss := lock.Err(); errors.Is(loss, lockclient.ErrLost) {
-			return nil, lockinfo.GrantLost(loss)
-		}
-		return lock, nil
-	})
+	began := time.Now()
+	lock, err := lockinfo.AcquireWithin(marked, l.client, r.Name, r.Limit(), redisReplyTimeout, errWaitTimeout, opts)
+	if err != nil {
+		return nil, l.explain(err)
+	}
+	lockinfo.TopUp(ctx, lock, began, r.Limit())
+	if loss := lock.Err(); errors.Is(loss, lockclient.ErrLost) {
+		return nil, lockinfo.GrantLost(loss)
+	}
+	return lock, nil
 }
 
 func (l redisLocker) Inspect(ctx context.Context, name string) (api.Lock, error) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/testkit/memnet"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/internal/testkit/testredis"
@@ -18,29 +19,34 @@ import (
 const (
 	lineOffered   = `{"type":"offered","lease":"l"}`
 	lineUnclaimed = `{"type":"failed","problem":{"type":"urn:peer:error:lock-lost","status":409,"detail":"not claimed"}}`
+	lineStopping  = `{"type":"failed","problem":{"type":"urn:peer:error:stopping","status":503,"detail":"stopping"}}`
 	lineRedisDown = `{"type":"failed","problem":{"type":"urn:peer:error:redis","status":502,"redis":{"addr":"r","cause":"refused","error":"no"}}}`
 )
 
-func TestQueuedRequestKeepsWaitingWhateverMadeItAskAgain(t *testing.T) {
-	unclaimed := []string{lineWaiting, lineOffered, lineUnclaimed}
+func TestRequestThroughTheAgentSaysHowFarItGot(t *testing.T) {
+	hasAnswered := func(err error) bool {
+		noAgent, ok := errors.AsType[*NoAgentError](err)
+		return ok && noAgent.HasAnswered
+	}
 	for name, tt := range map[string]struct {
-		scripts    [][]string
-		wantClaims int32
-		wantErr    bool
+		script                   []string
+		isExpected               func(error) bool
+		wantClaims, wantReleases int32
 	}{
-		"a claim":                         {scripts: [][]string{{lineWaiting, lineOffered, lineAcquired}}, wantClaims: 1},
-		"three late claims":               {scripts: [][]string{unclaimed, unclaimed, unclaimed, {lineAcquired}}, wantClaims: 3},
-		"a late claim, and no agent":      {scripts: [][]string{unclaimed, {lineExit}, {lineAcquired}}, wantClaims: 1},
-		"a late claim, and no Redis":      {scripts: [][]string{unclaimed, {lineRedisDown}, {lineAcquired}}, wantClaims: 1},
-		"the agent and Redis restart":     {scripts: [][]string{{lineWaiting, lineExit}, {lineRedisDown}, {lineRedisDown}, {lineAcquired}}},
-		"a request that was never queued": {scripts: [][]string{{lineRedisDown}}, wantErr: true},
+		"a claim":                     {[]string{lineWaiting, lineOffered, lineAcquired}, func(err error) bool { return err == nil }, 1, 0},
+		"a late claim":                {[]string{lineWaiting, lineOffered, lineUnclaimed}, func(err error) bool { return err == lockinfo.ErrNotClaimed }, 1, 0},
+		"no Redis":                    {[]string{lineRedisDown}, func(err error) bool { return errors.As(err, new(*lockclient.UnavailableError)) }, 0, 0},
+		"the agent ends at once":      {[]string{lineExit}, func(err error) bool { return errors.As(err, new(*NoAgentError)) && !hasAnswered(err) }, 0, 0},
+		"the agent ends in the wait":  {[]string{lineWaiting, lineExit}, hasAnswered, 0, 0},
+		"the agent stops":             {[]string{lineStopping}, hasAnswered, 0, 0},
+		"the agent ends at its offer": {[]string{lineWaiting, lineOffered, lineExit}, hasAnswered, 1, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withAgent(t, tt.scripts, func(t *testing.T, locks Locker, agent *scriptedAgent) {
+			withAgent(t, [][]string{tt.script}, func(t *testing.T, locks Locker, agent *scriptedAgent) {
 				held, err := locks.Acquire(t.Context(), Request{Name: "demo", WaitForever: true}, new(waitLog))
-				if (err != nil) != tt.wantErr || agent.claims.Load() != tt.wantClaims || int(agent.holds.Load()) != len(tt.scripts) {
-					t.Errorf("Acquire = %v after %d requests and %d claims, want an error: %v, after %d and %d",
-						err, agent.holds.Load(), agent.claims.Load(), tt.wantErr, len(tt.scripts), tt.wantClaims)
+				if !tt.isExpected(err) || agent.claims.Load() != tt.wantClaims || agent.releases.Load() != tt.wantReleases {
+					t.Errorf("Acquire = %#v after %d claims and %d releases, want the error of this case after %d and %d",
+						err, agent.claims.Load(), agent.releases.Load(), tt.wantClaims, tt.wantReleases)
 				}
 				if err == nil {
 					_ = locks.Release(held)
@@ -103,12 +109,19 @@ func TestDirectWaitThatEndsInAnOutageReportsIt(t *testing.T) {
 	})
 }
 
-func TestLeaseStaysOnItsFirstNetwork(t *testing.T) {
-	for first, other := range map[string]string{"unix": "tcp", "tcp": "unix"} {
+// A starting agent may refuse a request on TCP for lack of a token, and then accept it on its socket.
+func TestLeaseStaysOnTheNetworkOnWhichItWasAccepted(t *testing.T) {
+	for accepted, other := range map[string]string{"unix": "tcp", "tcp": "unix"} {
 		dialer := leaseDialer{connect: func(context.Context, string, string) (net.Conn, error) { return nil, nil }}
-		for i, network := range []string{first, other, first} {
-			if _, err := dialer.dial(t.Context(), network, "agent"); (err == nil) != (network == first) {
-				t.Errorf("after a first connection by %s, dial %d by %s = %v", first, i, network, err)
+		for _, network := range []string{other, accepted} {
+			if _, err := dialer.dial(t.Context(), network, "agent"); err != nil {
+				t.Errorf("before the request was accepted, a dial by %s = %v, want nil", network, err)
+			}
+		}
+		dialer.keepNetwork()
+		for _, network := range []string{other, accepted} {
+			if _, err := dialer.dial(t.Context(), network, "agent"); (err == nil) != (network == accepted) {
+				t.Errorf("after the request was accepted by %s, a dial by %s = %v", accepted, network, err)
 			}
 		}
 	}

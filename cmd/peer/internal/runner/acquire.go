@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/base/retry"
+	"github.com/peerhq/peer/lockclient"
 )
 
 // leaveQueueTimeout bounds the removal of this process from the lock's queue after a signal. Giving
@@ -31,7 +32,7 @@ func (a *Attempt) Acquire(ctx context.Context, sigs <-chan os.Signal) (locker.Ho
 	}
 	done := make(chan outcome, 1)
 	go func() {
-		lock, err := a.acquireOrSkip(ctx)
+		lock, err := a.requestUntilSettled(ctx)
 		done <- outcome{lock, err}
 	}()
 	var interrupted error
@@ -63,12 +64,41 @@ func (a *Attempt) Acquire(ctx context.Context, sigs <-chan os.Signal) (locker.Ho
 	return nil, interrupted
 }
 
-// acquireOnce makes one request for the lock, and stores its minimum hold time and a job's record.
-func (a *Attempt) acquireOnce(ctx context.Context, o locker.Observer) (locker.Hold, error) {
-	if due, ok := a.spec.dueTime(); ok {
-		return a.acquireFor(ctx, due, o)
+// requestUntilSettled is the one loop that repeats a request for the lock. lockWait has its rules.
+func (a *Attempt) requestUntilSettled(ctx context.Context) (locker.Hold, error) {
+	w := a.newLockWait()
+	defer w.stop()
+	for refusals := 0; ; {
+		held, err := a.requestOnce(ctx, w)
+		if err == nil {
+			return held, nil
+		}
+		pause, err := w.pauseAfter(err)
+		if refusal, isHeld := errors.AsType[*lockclient.HeldError](err); isHeld {
+			refusals++
+			err = a.judgeRefusal(ctx, refusal, w.wasInterrupted(), refusals)
+			w.startOver()
+		}
+		if err != nil {
+			return nil, err
+		}
+		if !retry.Sleep(ctx, pause) {
+			return nil, context.Cause(ctx)
+		}
 	}
-	held, err := a.waitInQueue(ctx, o)
+}
+
+// requestOnce makes one request for the lock, and stores its minimum hold time and a job's record.
+func (a *Attempt) requestOnce(ctx context.Context, w *lockWait) (held locker.Hold, err error) {
+	if a.locks == nil {
+		if a.locks, err = a.openLocks(); err != nil {
+			return nil, err
+		}
+	}
+	if due, ok := a.spec.dueTime(); ok {
+		return a.acquireFor(ctx, due, w)
+	}
+	held, err = a.locks.Acquire(ctx, w.nextRequest(), w)
 	if err != nil || a.spec.MinHold == 0 {
 		return held, err
 	}
@@ -83,40 +113,6 @@ func (a *Attempt) acquireOnce(ctx context.Context, o locker.Observer) (locker.Ho
 		a.recordStart(ctx, held)
 	}
 	return held, nil
-}
-
-// waitInQueue waits for the lock. If this process was stopped when --wait ended, its timers all fire at once
-// when it continues, and the error says nothing about the present. It then takes the lock if that is free.
-func (a *Attempt) waitInQueue(ctx context.Context, o locker.Observer) (locker.Hold, error) {
-	request := a.request
-	request.SilentAgentLimit = a.spec.ConnectWait
-	if request.Wait == 0 {
-		return a.locks.Acquire(ctx, request, o)
-	}
-	wasStopped := watchForStopAt(time.Now().Add(request.Wait))
-	held, err := a.locks.Acquire(ctx, request, o)
-	// The sleep lets the failed request be withdrawn, so that it is not taken for a holder.
-	if wasStopped() && err != nil && retry.Sleep(ctx, connectBackoff.First) {
-		request.Wait = 0
-		return a.locks.Acquire(ctx, request, o)
-	}
-	return held, err
-}
-
-// maxTimerDelay is the delay of a timer beyond which this process must have been stopped, or starved of CPU time.
-const maxTimerDelay = 100 * time.Millisecond
-
-// watchForStopAt returns a function that reports whether this process was stopped at the time t. It must be
-// called exactly once.
-func watchForStopAt(t time.Time) (wasStopped func() bool) {
-	delay := make(chan time.Duration, 1)
-	timer := time.AfterFunc(time.Until(t), func() { delay <- time.Since(t) })
-	return func() bool {
-		if timer.Stop() {
-			return time.Since(t) > maxTimerDelay
-		}
-		return <-delay > maxTimerDelay
-	}
 }
 
 // keepAtLeast stores the minimum hold time d of held in Redis, unless ctx ends first.
@@ -160,14 +156,3 @@ func (a *Attempt) withdraw(held locker.Hold) {
 	retry.WaitAtMost(locker.ReleaseTimeout, func() { _ = held.AtLeast(0) })
 	_ = a.locks.Release(held)
 }
-
-// waitObserver shows the wait for a lock, and has the guard started in advance.
-type waitObserver struct {
-	progress
-	attempt *Attempt
-}
-
-func (o waitObserver) NearFront(tie locker.Tie) { o.attempt.prepareGuard(tie) }
-
-// TieBroken ends the prepared guard, which has inherited the dead connection.
-func (o waitObserver) TieBroken() { o.attempt.guards.Close() }

@@ -36,7 +36,7 @@ type Attempt struct {
 	systemd *sdnotify.Unit // nil unless `peer elect` runs under systemd
 	streams streams
 
-	connectWaitUsed time.Duration // the part of --connect-wait that has passed before the first request
+	openLocks func() (locker.Locker, error) // supplies locks if that is nil; it may have to wait for the agent
 
 	record *jobRecord // of the run under the current hold; nil unless this is `peer job`
 

@@ -7,6 +7,8 @@ import (
 	"io/fs"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/base/neterr"
@@ -47,4 +49,20 @@ func (w *bootWait) continuesAfter(err error) bool {
 		w.out.Note("waiting up to a minute for the agent to start: %v", err)
 	}
 	return true
+}
+
+// retryWhileAgentIsDown repeats call while the agent is unreachable or not ready, and keepsWaiting returns
+// true. A terminating signal ends the wait.
+func retryWhileAgentIsDown[T any](sigs *Signals, call func() (T, error), keepsWaiting func(why error) bool) (T, error) {
+	for {
+		result, err := call()
+		problem, answered := errors.AsType[*api.Problem](err)
+		isDown := locker.AgentGone(err) || answered && agentMayRecover(problem)
+		if !isDown || !keepsWaiting(err) {
+			return result, err
+		}
+		if s := sleepUnlessSignaled(sigs.exceptReloads, locker.AgentRetryInterval); s != 0 {
+			return result, exit.BySignal(s)
+		}
+	}
 }

@@ -176,6 +176,8 @@ type historyLocker struct {
 	runs []api.Run
 }
 
+func (historyLocker) Node(context.Context) (string, error) { return "a", nil }
+
 func (l historyLocker) Runs(context.Context, string) ([]api.Run, error) { return l.runs, nil }
 
 // The agent has restarted during the job's request, and the lock is then held under this process's ID.
@@ -192,6 +194,7 @@ func TestJobDoesNotTakeItsOwnAbandonedGrantForARun(t *testing.T) {
 		"the last run is older":                {holder: own, runs: []api.Run{{Node: "a", Started: since.Add(-time.Hour)}}, wantFailure: true},
 		"a container with the same ID runs it": {holder: own, runs: []api.Run{{Node: "a", Started: since}}},
 		"another process holds the lock":       {holder: lockclient.Holder{Node: "a", PID: os.Getpid() + 1}},
+		"another host has the same ID":         {holder: lockclient.Holder{Node: "b", PID: os.Getpid(), Since: since}},
 		"no request was interrupted":           {holder: own, noOutage: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -214,16 +217,4 @@ func TestJobDoesNotTakeItsOwnAbandonedGrantForARun(t *testing.T) {
 			})
 		})
 	}
-}
-
-func TestWaitForTheAgentCountsTowardsConnectWait(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		down := &lockclient.UnavailableError{Cause: lockclient.CauseRefused, Err: errors.New("no")}
-		locks := scriptedLocker{began: time.Now(), answer: func(time.Duration, locker.Observer) error { return down }}
-		attempt := NewAttempt(&Spec{ConnectWait: 10 * time.Second, Out: &output.Printer{}}, locks)
-		attempt.connectWaitUsed = 8 * time.Second
-		if _, err := attempt.Acquire(t.Context(), nil); err == nil || time.Since(locks.began) != 2*time.Second {
-			t.Errorf("Acquire returned %v after %v, want an error after the remaining 2s", err, time.Since(locks.began))
-		}
-	})
 }

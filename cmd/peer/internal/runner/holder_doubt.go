@@ -3,6 +3,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -54,14 +55,17 @@ func (d *holderDoubt) asksAgain(holder lockclient.Holder, hasTime bool) bool {
 var errAbandonedGrant = lockinfo.GrantLost(errors.New("it was granted to a request that an outage had interrupted, and stays taken until it expires"))
 
 // isOwnAbandonedGrant reports whether holder is an earlier request of this process, as when Redis grants the lock
-// to an agent that has ended. Process IDs repeat across hosts and containers, so a holder whose run is in the
-// history is believed. Without a history, a look-alike makes this command fail, which is safer than skipping.
+// to an agent that has ended. Process IDs repeat across the containers of a host, so a holder whose run is in the
+// history is believed. Without a history, such a look-alike makes this command fail, which is safer than skipping.
 func (a *Attempt) isOwnAbandonedGrant(ctx context.Context, holder lockclient.Holder) bool {
 	if holder.PID != os.Getpid() || holder.Finished {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, historyTimeout)
 	defer cancel()
+	if node, err := a.locks.Node(ctx); err == nil && holder.Node != cmp.Or(a.request.Node, node) {
+		return false
+	}
 	runs, _ := a.locks.Runs(ctx, a.request.Name)
 	return !slices.ContainsFunc(runs, func(run api.Run) bool { return run.Node == holder.Node && !run.Started.Before(holder.Since) })
 }

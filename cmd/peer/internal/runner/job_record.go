@@ -75,7 +75,7 @@ func (s *Spec) identity() string {
 
 // acquireFor makes one request for the lock, and for the record of due. If due has had its run, it returns a
 // *lockclient.HeldError, or the result of the skip.
-func (a *Attempt) acquireFor(ctx context.Context, due schedule.Occurrence, o locker.Observer) (locker.Hold, error) {
+func (a *Attempt) acquireFor(ctx context.Context, due schedule.Occurrence, w *lockWait) (locker.Hold, error) {
 	name := recordOfTime(a.request.Name, due)
 	// Looking first keeps a late host from blocking the lock, however briefly. The request below reports any outage.
 	if earlier, _ := a.holderOf(ctx, name); earlier != nil {
@@ -86,7 +86,7 @@ func (a *Attempt) acquireFor(ctx context.Context, due schedule.Occurrence, o loc
 			return nil, err
 		}
 	}
-	held, err := a.waitInQueue(ctx, o)
+	held, err := a.locks.Acquire(ctx, w.nextRequest(), w)
 	if err != nil {
 		return nil, err
 	}

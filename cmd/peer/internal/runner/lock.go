@@ -6,7 +6,7 @@ import (
 	"context"
 	"os/signal"
 	"runtime"
-	"time"
+	"sync/atomic"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
@@ -19,30 +19,26 @@ func Lock(ctx context.Context, connector locker.Connector, spec *Spec) error {
 	sigs := CatchSignals()
 	defer signal.Stop(sigs.raw)
 	spec.unignoreStopSignal()
-	began := time.Now()
-	giveUpAt := began.Add(spec.ConnectWait)
-	open := func() (locker.Locker, error) { return openLocker(ctx, connector, spec) } // it may have to ask the agent
-	boot := newBootWait(spec)
-	locks, err := retryWhileAgentIsDown(sigs, open, func(why error) bool { return time.Now().Before(giveUpAt) || boot.continuesAfter(why) })
-	if spec.ConnectWait > 0 && locker.AgentGone(err) {
-		return exit.WithCode(exit.Unavailable, err)
-	}
-	if err != nil {
-		return err
+	attempt := NewAttempt(spec, nil)
+	var opened atomic.Pointer[locker.Locker] // after a signal, Acquire may return while openLocks still runs
+	attempt.openLocks = func() (locker.Locker, error) {
+		locks, err := openLocker(ctx, connector, spec)
+		if spec.ConnectWait > 0 && locker.AgentGone(err) {
+			return nil, exit.WithCode(exit.Unavailable, err)
+		}
+		if err == nil {
+			opened.Store(&locks)
+		}
+		return locks, err
 	}
 	timeout := locker.CloseTimeout
-	defer func() { retry.WaitAtMost(timeout, func() { _ = locks.Close() }) }()
-
-	attempt := NewAttempt(spec, locks)
-	defer attempt.Close()
-	attempt.connectWaitUsed = time.Since(began)
-	held, err := attempt.Acquire(ctx, sigs.exceptReloads)
-	for boot.continuesAfter(err) {
-		if s := sleepUnlessSignaled(sigs.exceptReloads, locker.AgentRetryInterval); s != 0 {
-			return exit.BySignal(s)
+	defer func() {
+		if locks := opened.Load(); locks != nil {
+			retry.WaitAtMost(timeout, func() { _ = (*locks).Close() })
 		}
-		held, err = attempt.Acquire(ctx, sigs.exceptReloads)
-	}
+	}()
+	defer attempt.Close()
+	held, err := attempt.Acquire(ctx, sigs.exceptReloads)
 	if err != nil {
 		timeout = leaveQueueTimeout
 		return err

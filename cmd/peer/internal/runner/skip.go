@@ -14,7 +14,6 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/app/schedule"
@@ -45,29 +44,31 @@ const (
 // maxRequests bounds how often a job asks for a lock whose holder has gone without running the scheduled time.
 const maxRequests = 3
 
-// acquireOrSkip is acquireWhenReachable, except that a job's skip is a success only if the work is done or under way.
-func (a *Attempt) acquireOrSkip(ctx context.Context) (locker.Hold, error) {
-	for requests := 1; ; requests++ {
-		held, refusal := a.acquireWhenReachable(ctx)
-		if _, isHeld := errors.AsType[*lockclient.HeldError](refusal); !isHeld || !a.spec.IsJob {
-			return held, refusal
-		}
-		r, err := a.awaitRival(ctx)
-		if err == nil && r != nil {
-			err = a.judgeSkip(ctx, r)
-		}
-		switch {
-		case errors.As(err, new(*exit.Error)):
-			return nil, err
-		case err != nil:
-			return nil, exit.WithCode(exit.Unavailable, fmt.Errorf("%s: COMMAND did not run, because %s is taken, and the outcome of that run is unknown: %w",
-				a.spec.Out.Name, a.request.Name, lockinfo.TrimOperation(err)))
-		case r != nil || !a.spec.runsOncePerTime():
-			return nil, refusal
-		case requests == maxRequests:
-			return nil, a.skipError("%s keeps being taken by other commands", a.request.Name)
-		}
+// judgeRefusal returns the result of the count'th refusal of the lock, or nil to ask again. A job's skip is a
+// success only if the work is done or under way.
+func (a *Attempt) judgeRefusal(ctx context.Context, refusal *lockclient.HeldError, wasInterrupted bool, count int) error {
+	if wasInterrupted && a.isOwnAbandonedGrant(ctx, refusal.Holder) {
+		return errAbandonedGrant
 	}
+	if !a.spec.IsJob {
+		return refusal
+	}
+	r, err := a.awaitRival(ctx)
+	if err == nil && r != nil {
+		err = a.judgeSkip(ctx, r)
+	}
+	switch {
+	case errors.As(err, new(*exit.Error)):
+		return err
+	case err != nil:
+		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: COMMAND did not run, because %s is taken, and the outcome of that run is unknown: %w",
+			a.spec.Out.Name, a.request.Name, lockinfo.TrimOperation(err)))
+	case r != nil || !a.spec.runsOncePerTime():
+		return refusal
+	case count == maxRequests:
+		return a.skipError("%s keeps being taken by other commands", a.request.Name)
+	}
+	return nil
 }
 
 // awaitRival is findRival, but gives a run that has just begun on this host the time to write its record.
