@@ -12,7 +12,7 @@
 //	client := http.Client{Transport: balance.NewTransport(web)}
 //	resp, err := client.Get("http://web/")
 //
-// The package imports only agent/api, selector and the standard library. For gRPC, see package
+// The package needs no gossip or Redis library. For gRPC, see package
 // grpcresolver.
 //
 // # How the list stays current

@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/internal/base/sandbox"
 	"github.com/peerhq/peer/internal/base/secret"
+	"github.com/peerhq/peer/internal/base/textfile"
 )
 
 // readFiles reads peer.yaml at path, and then every *.yaml and *.yml in the directory
@@ -40,7 +41,7 @@ func (l *loader) readFile(path string) bool {
 		return false
 	}
 	// With Windows line ends, the YAML parser would count each comment as two lines.
-	data = bytes.ReplaceAll(secret.DecodeBOM(data), []byte("\r\n"), []byte("\n"))
+	data = bytes.ReplaceAll(textfile.Decode(data), []byte("\r\n"), []byte("\n"))
 	l.Files = append(l.Files, path)
 	earlierErrs := len(l.errs)
 	root, err := parseYAML(path, data)

@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/internal/base/sandbox"
 	"github.com/peerhq/peer/internal/base/secret"
+	"github.com/peerhq/peer/internal/base/textfile"
 )
 
 const (
@@ -54,7 +55,7 @@ func ReadFileFS(fsys FS, path string) ([][]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read key file: %w", err)
 	}
-	return parseFile(path, data)
+	return parseFile(path, textfile.Decode(data))
 }
 
 // Generate generates a gossip key of 32 bytes from random. It returns the key in base64, as a line
@@ -76,7 +77,7 @@ func parseKeys(data []byte) ([][]byte, error) {
 	var keys [][]byte
 	var errs []error
 	number := 0
-	for line := range bytes.Lines(secret.DecodeBOM(data)) {
+	for line := range bytes.Lines(data) {
 		number++
 		line, _, _ = bytes.Cut(line, []byte("#"))
 		line = bytes.TrimSpace(line)

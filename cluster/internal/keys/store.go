@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/peerhq/peer/internal/base/textfile"
 )
 
 // A peer that was started with a key file rewrites it when the keys change, so that it restarts
@@ -128,7 +130,7 @@ func (ks *keyStore) save(set *keySet, installed *Key) error {
 // must begin with the key wantFirst, and it must have no key that set lacks, because a restart
 // would bring such a removed key back.
 func fileSuffices(data []byte, set *keySet, wantFirst *Key) bool {
-	keys, err := parseKeys(data)
+	keys, err := parseKeys(textfile.Decode(data))
 	return err == nil && bytes.Equal(keys[0], wantFirst.raw) &&
 		!slices.ContainsFunc(keys, func(k []byte) bool { return set.find(Fingerprint(k)) < 0 })
 }

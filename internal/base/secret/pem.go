@@ -2,9 +2,11 @@ package secret
 
 import (
 	"crypto/tls"
+	"errors"
 	"fmt"
-	"io"
 	"os"
+
+	"github.com/peerhq/peer/internal/base/textfile"
 )
 
 // maxPEMBytes bounds the read if a path names the wrong file. A bundle of all public CAs has about
@@ -19,11 +21,11 @@ func ReadPEM(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	pem, err := io.ReadAll(io.LimitReader(f, maxPEMBytes+1))
-	if len(pem) > maxPEMBytes {
+	pem, err := textfile.Read(f, maxPEMBytes)
+	if errors.Is(err, textfile.ErrTooLarge) {
 		return nil, fmt.Errorf("%s is larger than %d MB: use a file that contains only certificates or a key in PEM format", path, maxPEMBytes>>20)
 	}
-	return DecodeBOM(pem), err
+	return pem, err
 }
 
 // LoadKeyPair is tls.LoadX509KeyPair with the size limit of ReadPEM.

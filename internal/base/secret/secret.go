@@ -14,25 +14,22 @@
 //
 // Links are followed, and the rule applies to their target. The content may be UTF-8 or UTF-16
 // with a byte order mark, with any line ends. Errors name the file and the fix, and never quote
-// the content. The package imports only sandbox and the standard library, because agent/api
-// uses it.
+// the content.
 package secret
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/internal/base/sandbox"
+	"github.com/peerhq/peer/internal/base/textfile"
 )
 
 // maxBytes bounds the read if the path names the wrong file, such as /dev/urandom. A key with a
@@ -118,11 +115,11 @@ func readFile(path string) ([]byte, fs.FileInfo, error) {
 		return nil, nil, fmt.Errorf(
 			"%s is a directory, not a regular file: use the path of the file itself (Docker creates a directory if a mount's source is missing)", path)
 	}
-	b, err := io.ReadAll(io.LimitReader(f, maxBytes+1))
-	if len(b) > maxBytes {
+	b, err := textfile.Read(f, maxBytes)
+	if errors.Is(err, textfile.ErrTooLarge) {
 		err = fmt.Errorf("%s is larger than %d bytes: write only the secret into it", path, maxBytes)
 	}
-	return DecodeBOM(b), fi, err
+	return b, fi, err
 }
 
 // explainOpenError adds the cause and the fix to the error of opening path.
@@ -141,23 +138,4 @@ func explainOpenError(path string, err error) error {
 			"otherwise let this user read it and enter its directory: chown it, or set fsGroup in Kubernetes", err, os.Geteuid())
 	}
 	return err
-}
-
-// DecodeBOM returns b without a byte order mark, and as UTF-8 if the mark says UTF-16. Editors on
-// Windows write the mark, and PowerShell writes UTF-16.
-func DecodeBOM(b []byte) []byte {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(b, []byte{0xff, 0xfe}):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(b, []byte{0xfe, 0xff}):
-		order = binary.BigEndian
-	default:
-		return bytes.TrimPrefix(b, []byte("\ufeff"))
-	}
-	var units []uint16
-	for b = b[2:]; len(b) >= 2; b = b[2:] {
-		units = append(units, order.Uint16(b))
-	}
-	return []byte(string(utf16.Decode(units)))
 }

@@ -1,8 +1,8 @@
 package cli
 
 import (
+	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/base/secret"
+	"github.com/peerhq/peer/internal/base/textfile"
 )
 
 // checkRequestFlags configure the request and the TLS verification of an HTTP or gRPC health check.
@@ -142,9 +143,9 @@ func readHeaderFile(path string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxHeaderFileBytes+1))
-	if len(data) > maxHeaderFileBytes {
+	data, err := textfile.Read(f, maxHeaderFileBytes)
+	if errors.Is(err, textfile.ErrTooLarge) {
 		return nil, fmt.Errorf("%s is larger than %d KB: name a file that has only lines of 'NAME: VALUE'", path, maxHeaderFileBytes>>10)
 	}
-	return secret.DecodeBOM(data), err
+	return data, err
 }

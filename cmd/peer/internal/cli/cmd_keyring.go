@@ -3,7 +3,6 @@ package cli
 import (
 	"encoding/base64"
 	"fmt"
-	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/base/textfile"
 )
 
 func keyringCommand() *cmdline.Command {
@@ -167,7 +167,7 @@ func readKey(inv *invocation, path string) (string, error) {
 		}
 		return base64.StdEncoding.EncodeToString(keys[0]), nil
 	}
-	b, err := io.ReadAll(io.LimitReader(inv.Stdin, 64<<10))
+	b, err := textfile.Read(inv.Stdin, 64<<10)
 	if err != nil {
 		return "", fmt.Errorf("read the key from standard input: %w", err)
 	}
