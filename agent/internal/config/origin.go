@@ -44,10 +44,13 @@ func (o Origins) of(path string) Origin {
 
 // Locate fills in the origin of each Mistake in the joined error err, and sorts them by origin.
 // A read error (bad syntax, key or type) has an origin already; a validation error has none yet.
-// Locate drops a validation error that only follows from a read error.
+// Locate drops a validation error that only follows from a read error, and all but the first maxMistakes.
 func (o Origins) Locate(err error) error {
 	found := Mistakes("", err)
 	readErrors := slices.DeleteFunc(slices.Clone(found), func(m *Mistake) bool { return m.At == Origin{} })
+	if len(readErrors) > maxMistakes { // comparing each with each validation error would take quadratic time
+		found = readErrors
+	}
 	var out []*Mistake
 	for _, m := range found {
 		if m.At != (Origin{}) || m.Path == "" {
@@ -57,8 +60,14 @@ func (o Origins) Locate(err error) error {
 		}
 	}
 	slices.SortStableFunc(out, func(a, b *Mistake) int { return a.At.compare(b.At) })
+	if more := len(out) - maxMistakes; more > 0 {
+		out = append(out[:maxMistakes], &Mistake{At: out[maxMistakes].At, Err: fmt.Errorf("%d more errors from here on are not shown", more)})
+	}
 	return Join(out)
 }
+
+// maxMistakes is how many errors are reported at once.
+const maxMistakes = 100
 
 // causedBy reports whether the validation error m is only a consequence of readErr. That requires
 // that both are about the same setting, or that one path contains the other. If the setting also
