@@ -49,6 +49,7 @@ type Client struct {
 	resumable resumeIndex
 	events    *eventQueue
 	counters  counters
+	pages     pageCache
 
 	closing atomic.Bool   // set when Close or Abandon begins
 	closed  chan struct{} // closed when the shutdown has finished

@@ -99,7 +99,8 @@ func (c *Client) List(ctx context.Context) ([]Info, error) {
 }
 
 // Page is like List, but returns at most limit locks, whose names sort after the argument after.
-// Pass next as after to get the following page; it is "" if there are no more locks.
+// Pass next as after to get the following page; it is "" if there are no more locks. A page that
+// is read within ten seconds of the one before shares its scan, and so lacks locks that are newer than that.
 func (c *Client) Page(ctx context.Context, after string, limit int) (infos []Info, next string, err error) {
 	if limit < 1 {
 		return nil, "", fmt.Errorf("list locks: limit %d: want at least 1", limit)
@@ -173,11 +174,15 @@ func (c *Client) scanNames(ctx context.Context, after string) (names []string, s
 // list returns the locks whose names sort after the argument after. It returns limit+1 of them if
 // there are more than limit. Some may have become idle since the scan.
 func (c *Client) list(ctx context.Context, after string, limit int) ([]Info, error) {
-	names, scanned, err := c.scanNames(ctx, after)
-	if err != nil {
-		return nil, err
+	names, scanned := c.pages.take(after), 0
+	var err error
+	if names == nil {
+		if names, scanned, err = c.scanNames(ctx, after); err != nil {
+			return nil, err
+		}
 	}
 	if len(names) > limit {
+		c.pages.put(names[limit-1], names[limit:])
 		names = names[:limit+1]
 	}
 	infos := make([]Info, len(names))

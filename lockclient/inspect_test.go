@@ -121,6 +121,22 @@ func TestPaginationReturnsAllLocksInOrder(t *testing.T) {
 	})
 }
 
+func TestOnlyAPageThatFollowsAnotherAtOnceSharesItsScan(t *testing.T) {
+	for pause, want := range map[time.Duration]int{time.Second: 5, 11 * time.Second: 6} {
+		locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+			w = w.WithLongTTL()
+			fillWithLocks(t, w.Admin(), 15)
+			c := w.Client("a")
+			_, next, _ := c.Page(t.Context(), "", 10)
+			locktest.Must[*lockclient.Lock](t)(c.Acquire(t.Context(), "newer"))
+			time.Sleep(pause)
+			if infos, _, err := c.Page(t.Context(), next, 10); len(infos) != want || err != nil {
+				t.Errorf("after %v, the second page has %d locks (error %v), want %d", pause, len(infos), err, want)
+			}
+		})
+	}
+}
+
 // List works after a script cache flush, and when a lock's key holds another program's value.
 func TestListSurvivesScriptFlushAndForeignValues(t *testing.T) {
 	locktest.InBubbleAndRealRedis(t, func(t *testing.T, w locktest.Env) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
@@ -41,7 +42,7 @@ with --redis, --config or PEER_REDIS_PREFIX, it connects to Redis directly and l
 locks that ` + "`peer lock`" + ` would use.
 
 Without NAME it scans every key in the Redis database, 10,000 per round trip, and shows its
-progress on a terminal. The agent gives up after 25 s; --redis has no limit.
+progress on a terminal. The agent gives up after 25 s; a direct connection has no limit.
 
 HOLDER is MEMBER/finished if the job has ended and --at-least still keeps its lock.
 
@@ -242,13 +243,19 @@ func allLocksFromAgent(inv *invocation) ([]byte, error) {
 	})
 	defer erase()
 	body, err := c.Raw(inv, http.MethodGet, "/v1/locks", nil, nil)
-	var first api.Locks
-	if err != nil || json.Unmarshal(body, &first) != nil || first.Next == "" {
+	var all api.Locks
+	if err != nil || json.Unmarshal(body, &all) != nil || all.Next == "" {
 		return body, err
 	}
-	all, err := c.Locks(inv)
-	if err != nil {
-		return nil, err
+	for all.Next != "" {
+		var page api.Locks
+		if body, err = c.Raw(inv, http.MethodGet, "/v1/locks", url.Values{"after": {all.Next}}, nil); err != nil {
+			return nil, err
+		}
+		if err := json.Unmarshal(body, &page); err != nil {
+			return nil, fmt.Errorf("read the agent's response: %w", err)
+		}
+		all.Locks, all.Next = append(all.Locks, page.Locks...), page.Next
 	}
 	return json.Marshal(all)
 }
