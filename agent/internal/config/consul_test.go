@@ -76,7 +76,7 @@ func TestInvalidOrUnsupportedConsulDefinitionsAreRejected(t *testing.T) {
 		"service: {name: a, port: 1, check: {args: [x], interval: 1s}}":  "services[0]: args is not supported: the agent runs no commands",
 		"services: [{name: a, port: 1, checks: [{script: x}]}]":          "script is not supported",
 		"service: {name: a, port: 1, connect: {sidecar_service: {}}}":    "connect is not supported",
-		"service: {name: a, port: 1, check: {tcp: 'h:1', interval: 10}}": "missing unit",
+		"service: {name: a, port: 1, check: {tcp: 'h:1', interval: 10}}": "not a duration such as",
 		"service: {name: a, port: 1, weights: {passing: 0}}":             "weight 0",
 		"service: {name: a}":          "no port",
 		"service: {name: a, prot: 1}": `1:20: services[0]: the key "service" makes this a Consul service definition, which has no key "prot"`,

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/peerhq/peer/internal/base/duration"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -24,7 +25,7 @@ func parse(v reflect.Value, text string) error {
 		v.SetBool(b)
 	case reflect.Int, reflect.Int64:
 		if v.Type() == reflect.TypeFor[time.Duration]() {
-			d, err := time.ParseDuration(text)
+			d, err := duration.Parse(text)
 			if err != nil || d < 0 {
 				return fmt.Errorf("%s: want a duration such as 500ms, 10s or 72h", quote(text))
 			}

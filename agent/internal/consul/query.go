@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-bexpr"
+
+	"github.com/peerhq/peer/internal/base/duration"
 )
 
 const (
@@ -69,7 +71,7 @@ func parseQuery(r *http.Request, datacenter string, filterType any) (query, erro
 		}
 	}
 	if s := v.Get("wait"); s != "" {
-		q.wait, err = time.ParseDuration(s)
+		q.wait, err = duration.Parse(s)
 		if err != nil || q.wait < 0 {
 			return q, statusError(http.StatusBadRequest, "Invalid wait time")
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/web"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/app/retain"
+	"github.com/peerhq/peer/internal/base/duration"
 )
 
 const (
@@ -69,23 +70,12 @@ func parsePageQuery(q *query) (web.Query, error) {
 	}
 	if s := q.single("span"); s != "" {
 		var err error
-		out.Span, err = parseSpan(s)
+		out.Span, err = duration.Parse(strings.ReplaceAll(s, " ", "")) // the page itself writes "7 d"
 		if err != nil || out.Span < time.Second {
 			q.fail("use a duration such as span=12h or span=7d", "span %.40q is not a duration of a second or more", s)
 		}
 	}
 	return out, q.err
-}
-
-// parseSpan is like time.ParseDuration, but also accepts days and spaces, as in the page's own "7 d".
-func parseSpan(s string) (time.Duration, error) {
-	s = strings.ReplaceAll(s, " ", "")
-	number, rest, hasDays := strings.Cut(s, "d")
-	if !hasDays {
-		return time.ParseDuration(s)
-	}
-	// A duration may repeat a unit, so ParseDuration does the sum and reports an overflow.
-	return time.ParseDuration(strings.Repeat(number+"h", 24) + rest)
 }
 
 func (a pageAPI) html(r *request) (any, error) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/httpserver"
+	"github.com/peerhq/peer/internal/base/duration"
 )
 
 const (
@@ -37,7 +38,7 @@ func (q *query) blocking() blockingQuery {
 		q.fail(missingIndexFix, "wait requires the index parameter")
 	case q.Has("wait"):
 		var err error
-		b.wait, err = time.ParseDuration(s)
+		b.wait, err = duration.Parse(s)
 		if err != nil || b.wait < 0 || b.wait > maxWait {
 			q.fail("use a duration such as wait=30s", "wait %q is not a duration from 0s to %v", s, maxWait)
 		}

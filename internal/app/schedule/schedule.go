@@ -6,13 +6,12 @@ package schedule
 import (
 	"errors"
 	"fmt"
-	"regexp"
-	"strconv"
 	"strings"
 	"time"
 
 	cron "github.com/netresearch/go-cron"
 
+	"github.com/peerhq/peer/internal/base/duration"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -39,7 +38,7 @@ func Parse(text string) (Schedule, error) {
 	if err != nil {
 		return Schedule{}, err
 	}
-	period, err := parseDuration(text)
+	period, err := duration.Parse(text)
 	switch {
 	case text == "never":
 		return Schedule{period: lockclient.ExpectNever}, nil
@@ -55,16 +54,6 @@ func Parse(text string) (Schedule, error) {
 		return Schedule{}, fmt.Errorf("%w; %s", err, want)
 	}
 	return Schedule{expression: expression, times: times, zone: zone}, nil
-}
-
-var leadingDays = regexp.MustCompile(`^\d+(\.\d+)?d`)
-
-// parseDuration is time.ParseDuration with days of 24 hours, as in 7d or 1d2h.
-func parseDuration(text string) (time.Duration, error) {
-	return time.ParseDuration(leadingDays.ReplaceAllStringFunc(text, func(days string) string {
-		n, _ := strconv.ParseFloat(strings.TrimSuffix(days, "d"), 64)
-		return fmt.Sprintf("%fh", 24*n)
-	}))
 }
 
 // ExpectsRuns reports whether s is a duration or a cron expression.

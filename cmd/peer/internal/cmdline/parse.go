@@ -15,6 +15,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/base/duration"
 	"github.com/peerhq/peer/internal/base/secret"
 	"github.com/peerhq/peer/internal/base/spell"
 )
@@ -77,11 +78,23 @@ func (f Flag) libraryFlag() cli.Flag {
 	case Switch:
 		return &cli.BoolFlag{Name: f.Name, Aliases: aliases}
 	case Duration:
-		return &cli.DurationFlag{Name: f.Name, Aliases: aliases, Value: cmp.Or(f.Default, any(time.Duration(0))).(time.Duration)}
+		value := durationValue(cmp.Or(f.Default, any(time.Duration(0))).(time.Duration))
+		return &cli.GenericFlag{Name: f.Name, Aliases: aliases, Value: &value}
 	case Int:
 		return &cli.IntFlag{Name: f.Name, Aliases: aliases, Value: cmp.Or(f.Default, any(0)).(int)}
 	}
 	return &cli.StringFlag{Name: f.Name, Aliases: aliases, Value: cmp.Or(f.Default, any("")).(string)}
+}
+
+// A durationValue is the value of a Duration flag.
+type durationValue time.Duration
+
+func (v *durationValue) String() string { return time.Duration(*v).String() }
+
+func (v *durationValue) Set(text string) error {
+	d, err := duration.Parse(text)
+	*v = durationValue(d)
+	return err
 }
 
 // libraryCommand converts cmd to a urfave/cli command. words is the command line, starting at the

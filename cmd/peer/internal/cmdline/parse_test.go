@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 )
@@ -49,6 +50,20 @@ func TestRepeatedFlagsAccumulateOrWarn(t *testing.T) {
 		}
 		if _, got, _ := strings.Cut(errOut.String(), "warning: "); got != want {
 			t.Errorf("%s: warned %q, want %q", c.line, &errOut, want)
+		}
+	}
+}
+
+func TestDurationFlagAcceptsDays(t *testing.T) {
+	flags := []cmdline.Flag{{Name: "wait", Kind: cmdline.Duration, Default: time.Minute}}
+	for line, want := range map[string]time.Duration{"run": time.Minute, "run --wait 1d2h": 26 * time.Hour, "run --wait 0": 0} {
+		var got time.Duration
+		app := cmdline.App{Commands: cmdline.LinkParents(&cmdline.Command{Name: "run", Flags: flags, Run: func(c *cmdline.Call) error {
+			got = c.Duration("wait")
+			return nil
+		}})}
+		if err := app.Run(t.Context(), cmdline.Process{}, strings.Fields(line)); err != nil || got != want {
+			t.Errorf("%s: --wait = %v (error %v), want %v", line, got, err, want)
 		}
 	}
 }
