@@ -3,6 +3,8 @@ package api_test
 import (
 	"context"
 	"errors"
+	"io"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -70,4 +72,26 @@ func TestUnusableAtMostOptionIsRejected(t *testing.T) {
 			}
 		}
 	})
+}
+
+// The agent would hang up on such a request, and the client would then wait for its return.
+func TestVeryLongNameIsRefusedWithoutAskingTheAgent(t *testing.T) {
+	c, err := api.NewClient("agent.test:1", api.WithDialer(func(context.Context, string, string) (net.Conn, error) {
+		t.Error("the client has dialed the agent")
+		return nil, io.EOF
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	name := strings.Repeat("é", 50_000)
+	errs := map[string]error{"Do": c.Do(t.Context(), name, api.LockOptions{}, mustNotRun)}
+	_, errs["Lock"] = c.Lock(t.Context(), name)
+	for _, err := range c.Hold(t.Context(), name, api.LockOptions{}) {
+		errs["Hold"] = err
+	}
+	for call, err := range errs {
+		if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindBadRequest || !strings.Contains(p.Detail, "100000 bytes") {
+			t.Errorf("%s = %v, want a bad request that gives the size", call, err)
+		}
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/peerhq/peer/internal/base/duration"
 	"github.com/peerhq/peer/internal/base/scanning"
 )
 
@@ -192,7 +193,7 @@ func (c *Client) Leave(ctx context.Context) error {
 // answer. For an answer that is not a success it returns both the body and an error,
 // usually a *Problem.
 func (c *Client) Raw(ctx context.Context, method, path string, query url.Values, body []byte) ([]byte, error) {
-	wait, _ := time.ParseDuration(query.Get("wait"))
+	wait, _ := duration.Parse(query.Get("wait"))
 	return c.do(ctx, method, path, query, body, wait)
 }
 
@@ -203,6 +204,20 @@ func PathSegment(name string) string {
 		return strings.ReplaceAll(name, ".", "%2E")
 	}
 	return url.PathEscape(name)
+}
+
+// maxNameBytes is the limit of a lock's name, and no other name may be longer.
+const maxNameBytes = 512
+
+// checkNames returns a *Problem if a name in path is too long. The agent cannot say so for a name that
+// exceeds its limit on a request's head: it hangs up, which looks like an outage.
+func checkNames(path string) error {
+	for segment := range strings.SplitSeq(path, "/") {
+		if size := len(segment) - 2*strings.Count(segment, "%"); size > maxNameBytes {
+			return KindBadRequest.Problem(fmt.Sprintf("the name has %d bytes", size), fmt.Sprintf("use at most %d", maxNameBytes))
+		}
+	}
+	return nil
 }
 
 func get[T any](ctx context.Context, c *Client, path string, query url.Values, wait time.Duration) (T, error) {
@@ -261,6 +276,9 @@ func (c *Client) do(ctx context.Context, method, path string, query url.Values, 
 
 // send sends one request. The caller must close the answer's body.
 func (c *Client) send(ctx context.Context, method, path string, query url.Values, body []byte, accept string) (*http.Response, error) {
+	if err := checkNames(path); err != nil {
+		return nil, err
+	}
 	u := c.addr.base
 	escaped := u.EscapedPath() + path
 	unescaped, err := url.PathUnescape(escaped)
@@ -312,6 +330,9 @@ func (c *Client) explain(caller, request context.Context, err error) error {
 	}
 	if request.Err() != nil {
 		err = context.Cause(request)
+	}
+	if unsent, ok := err.(*Problem); ok && unsent.Kind() == KindBadRequest {
+		return err
 	}
 	var ue *url.Error
 	if errors.As(err, &ue) {

@@ -3,6 +3,7 @@
 package clients_test
 
 import (
+	"strings"
 	"syscall"
 	"testing"
 
@@ -61,5 +62,9 @@ func TestClientLeadAndPeerElectAreMutuallyExclusive(t *testing.T) {
 }
 
 func TestLeadRefusesABadName(t *testing.T) {
-	inEach(t, packages, func(h *host) { h.drive("lead", "a\nb").expect("error PeerError bad-request") })
+	inEach(t, packages, func(h *host) {
+		for _, name := range []string{"a\nb", strings.Repeat("x", 100_000)} {
+			h.drive("lead", name).expect("error PeerError bad-request")
+		}
+	})
 }

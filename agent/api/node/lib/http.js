@@ -2,7 +2,9 @@
 "use strict";
 
 /** @import { Endpoint } from "./address.js" */
-const { Unavailable } = require("./errors.js");
+const { PeerError, Unavailable } = require("./errors.js");
+
+const MAX_NAME = 512; // bytes; for a much longer name the agent hangs up, which looks like an outage
 
 /**
  * @typedef {object} Request
@@ -43,6 +45,8 @@ function malformed({ status }, how, options) {
 /** @param {string} name @returns {string} name as one segment of a path */
 function segment(name) {
   if (typeof name !== "string" || !name) throw new TypeError("the name must be a string that is not empty");
+  const size = Buffer.byteLength(name);
+  if (size > MAX_NAME) throw new PeerError(`the name has ${size} bytes`, "bad-request", `use at most ${MAX_NAME}`);
   return encodeURIComponent(name).replaceAll(".", "%2E");
 }
 

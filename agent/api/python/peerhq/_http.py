@@ -14,6 +14,7 @@ from ._errors import PeerError, Unavailable, error_of
 
 MAX_RESPONSE = 64 << 20  # bytes, as in the Go client
 MAX_HEAD = 64 << 10
+MAX_NAME = 512  # bytes; for a much longer name the agent hangs up, which looks like an outage
 
 
 class Request(NamedTuple):
@@ -107,6 +108,9 @@ def segment(name: str) -> str:
         raise TypeError(f"the name must be a str, not {type(name).__name__}")
     if not name:
         raise ValueError("the name is empty")
+    size = len(name.encode())
+    if size > MAX_NAME:
+        raise PeerError(f"the name has {size} bytes", "bad-request", f"use at most {MAX_NAME}")
     return quote(name, safe="").replace(".", "%2E")
 
 
