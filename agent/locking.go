@@ -23,7 +23,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/app/lockinfo"
-	"github.com/peerhq/peer/internal/base/scanning"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -129,9 +129,9 @@ const scanIdleTimeout = 25 * time.Second
 
 // list returns the locks in Redis, including the internal locks of elections.
 func (lk *locking) list(ctx context.Context, onReply func()) ([]api.Lock, error) {
-	ctx, cancel := lockinfo.ListingContext(scanning.InBackground(ctx), scanIdleTimeout, func(int) { onReply() })
+	ctx, cancel := lockinfo.ListingContext(ctx, scanIdleTimeout, func(int) { onReply() })
 	defer cancel()
-	infos, next, err := lk.client.Page(ctx, "", maxListedLocks)
+	infos, next, err := lockclient.Private(private.LockOptions{InBackground: true}).Page(ctx, lk.client, "", maxListedLocks)
 	locks := make([]api.Lock, len(infos))
 	for i, info := range infos {
 		locks[i] = lockinfo.APILock(info)

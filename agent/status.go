@@ -17,7 +17,6 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/checks"
-	"github.com/peerhq/peer/internal/base/scanning"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
@@ -79,7 +78,15 @@ func (mon *monitor) doctorReport() []byte {
 
 // Status summarises this agent and its cluster. It may scan Redis to count this host's locks.
 func (mon *monitor) Status(ctx context.Context) api.Status {
-	s := mon.statusWithoutDisk(ctx)
+	return mon.addDiskWarning(mon.statusWithoutDisk(ctx))
+}
+
+// StatusWithoutScan is like Status, but starts no scan of Redis.
+func (mon *monitor) StatusWithoutScan() api.Status {
+	return mon.addDiskWarning(mon.buildStatus(mon.locks.readRedisView(0)))
+}
+
+func (mon *monitor) addDiskWarning(s api.Status) api.Status {
 	w := mon.dataDir.Warning()
 	if w != nil && !slices.ContainsFunc(s.Warnings, func(other api.Warning) bool { return other.Code == w.Code }) {
 		s.Warnings = append(s.Warnings, *w)
@@ -89,11 +96,8 @@ func (mon *monitor) Status(ctx context.Context) api.Status {
 
 // statusWithoutDisk is Status without the test of the data dir. `peer doctor` runs its own test, and
 // another member's doctor would turn the warning into a finding, and so into its exit status.
-func (mon *monitor) statusWithoutDisk(ctx context.Context) api.Status {
+func (mon *monitor) statusWithoutDisk(context.Context) api.Status {
 	scanners := max(mon.membership.cluster.View().Count(cluster.Alive), 1)
-	if scanning.IsSkipped(ctx) {
-		scanners = 0
-	}
 	return mon.buildStatus(mon.locks.readRedisView(scanners))
 }
 

@@ -7,9 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/peerhq/peer/internal/base/advisory"
 	"github.com/peerhq/peer/internal/base/naming"
-	"github.com/peerhq/peer/internal/base/rideout"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/lease"
 	"github.com/peerhq/peer/lockclient/internal/script"
@@ -51,7 +50,6 @@ func (c *Client) acquire(ctx context.Context, name string, wait bool, opts []Opt
 		err = ErrClosed
 	default:
 		defer c.store.tasks.End()
-		r.guardsWork = !advisory.IsMarked(ctx)
 		var l *Lock
 		l, withdrawn, err = c.obtainOrWithdraw(ctx, r)
 		if err == nil {
@@ -131,7 +129,7 @@ func (c *Client) obtain(ctx context.Context, r *request) (*Lock, error) {
 		case err == nil:
 			return nil, &HeldError{Name: r.name, Holder: decodeHolder(a.Holder)}
 		}
-		if c.store.rideOutRestart(ctx, err) {
+		if c.store.rideOutRestart(ctx, r.rideOut, err) {
 			continue
 		}
 		if errors.Is(ctx.Err(), context.Canceled) {
@@ -187,7 +185,7 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		if c.closing.Load() {
 			return a, sent, ErrClosed
 		}
-		if r.guardsWork {
+		if !r.isAdvisory {
 			if err := c.refusal(); err != nil {
 				return a, sent, err
 			}
@@ -349,7 +347,7 @@ var (
 // duration span, beginning no earlier than sent.
 func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sent lease.Moment, span time.Duration) (*Lock, error) {
 	now := lease.Now()
-	holder, ok := lease.NewHolder(now, sent, span, r.TTL, rideout.LeftAtRenewal(r.TTL))
+	holder, ok := lease.NewHolder(now, sent, span, r.TTL, private.LeftAtRenewal(r.TTL))
 	if !ok {
 		return nil, c.timeoutError(fmt.Errorf("%w: within %v", errLateGrant, span))
 	}

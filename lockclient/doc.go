@@ -31,8 +31,7 @@
 //
 // Inspect, List and ForceRelease are meant for administrative tools. The rest of the API exists for
 // the agent and `peer lock`, which hold locks on behalf of other processes. That includes Resume,
-// Handle, Deadlines, DisableAutoRenew, TopUp, Via, Examine, CheckExclusive, Mark, TermTransfer and the run
-// history.
+// Handle, Deadlines, DisableAutoRenew, TopUp, Via, Examine, CheckExclusive, Mark and the run history.
 //
 // # Guarantees
 //

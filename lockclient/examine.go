@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/peerhq/peer/internal/base/advisory"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient/internal/failover"
 )
 
@@ -95,7 +95,7 @@ func (c *Client) examine(ctx context.Context) (s Server, err error) {
 	}
 	s.Term, err = c.examineTerm(ctx)
 	if err == nil {
-		err = c.checkHandover(advisory.Mark(ctx))
+		err = c.checkHandover(ctx)
 	}
 	if err != nil {
 		if u, ok := errors.AsType[*UnavailableError](err); ok && u.Cause == CauseMemory {
@@ -172,7 +172,8 @@ func (c *Client) checkHandover(ctx context.Context) error {
 		ttl = min(ttl, time.Until(deadline))
 	}
 	withTTL := WithTTL(max(ttl, testLockTTL))
-	first, err := c.Acquire(ctx, testLock, withTTL)
+	advisory := Private(private.LockOptions{Advisory: true}).Option()
+	first, err := c.Acquire(ctx, testLock, withTTL, advisory)
 	if err != nil {
 		return err
 	}
@@ -180,7 +181,7 @@ func (c *Client) checkHandover(ctx context.Context) error {
 	queued := make(chan struct{}, 1)
 	done := make(chan error, 1)
 	go func() {
-		second, err := c.Acquire(ctx, testLock, withTTL, OnWait(func(Waiting) {
+		second, err := c.Acquire(ctx, testLock, withTTL, advisory, OnWait(func(Waiting) {
 			select {
 			case queued <- struct{}{}:
 			default:

@@ -10,7 +10,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/peerhq/peer/internal/base/advisory"
 	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
@@ -293,7 +292,7 @@ func TestVetoRefusesOnlyNewLocks(t *testing.T) {
 		if _, err := c.Acquire(t.Context(), "free"); causeOf(err) != lockclient.CauseDiffers || !strings.Contains(err.Error(), "another Redis") {
 			t.Errorf("Acquire = %v, want CauseDiffers and the reason", err)
 		}
-		if _, err := c.TryAcquire(advisory.Mark(t.Context()), "entry"); err != nil {
+		if _, err := c.TryAcquire(t.Context(), "entry", advisory); err != nil {
 			t.Errorf("an advisory lock is refused: %v", err)
 		}
 		wantGrantAfter(t, w.Client("b", withVeto, locktest.AllowTwoHolders), 0)

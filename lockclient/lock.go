@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/peerhq/peer/internal/base/rideout"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient/internal/lease"
 )
 
@@ -225,28 +225,30 @@ func (l *Lock) sendLossEvent(lost *LostError) {
 // result is an *UnavailableError too: the first attempt has probably released it, but only its
 // answer could have distinguished that from a loss. If the lease had expired before Release was
 // called, the result is a *LostError.
-func (l *Lock) Release(ctx context.Context) error {
+func (l *Lock) Release(ctx context.Context) error { return l.release(ctx, private.LockOptions{}) }
+
+func (l *Lock) release(ctx context.Context, o private.LockOptions) error {
 	if l == nil {
 		return errNilLock
 	}
-	l.releaseOnce.Do(func() { l.releaseErr = l.releaseNow(ctx) })
+	l.releaseOnce.Do(func() { l.releaseErr = l.releaseNow(ctx, o) })
 	return l.releaseErr
 }
 
-func (l *Lock) releaseNow(ctx context.Context) error {
+func (l *Lock) releaseNow(ctx context.Context, o private.LockOptions) error {
 	// Close cannot find l once it has ended, so it waits for this task instead.
 	if tasks := &l.client.store.tasks; tasks.Begin() {
 		defer tasks.End()
 	}
 	l.checkExpiry()
 	if !l.end(ErrReleased) {
-		if l.req.resumable() && rideout.IsUndelivered(ctx) { // Redis may have renewed it without our knowledge
+		if l.req.resumable() && o.Undelivered { // Redis may have renewed it without our knowledge
 			l.client.store.withdrawRequest(&l.req.Request, 0)
 		}
 		return l.Err()
 	}
 	atLeast := l.currentAtLeast()
-	r := l.client.store.release(ctx, l.req.Release(l.sharedValue, atLeast))
+	r := l.client.store.release(ctx, o.RideOut, l.req.Release(l.sharedValue, atLeast))
 	if r.Err != nil && !errors.Is(r.Err, ErrClosed) {
 		l.client.store.withdrawRequest(&l.req.Request, atLeast)
 	}
@@ -275,7 +277,7 @@ func (l *Lock) releaseNow(ctx context.Context) error {
 	case err != nil:
 		err = fmt.Errorf("release lock %q: %w", l.req.name, err)
 	}
-	if rideout.GaveUp(ctx) {
+	if o.GaveUp {
 		l.reportLoss(&LostError{Name: l.req.name, Fence: l.fence, Reason: ErrExpired, RenewErr: l.RenewErr()})
 		return err
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/redis/go-redis/v9"
 
-	"github.com/peerhq/peer/internal/base/advisory"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
@@ -342,7 +342,7 @@ func TestIdleClientFollowsTheTermAndTheMajority(t *testing.T) {
 func TestAdvisoryLocksAndExamineDoNotWaitForANewPrimary(t *testing.T) {
 	withPrimary(t, func(t *testing.T, w locktest.Env, p *fakePrimary) {
 		p.promote()
-		if _, err := w.Client("a", majorityOf(3)).TryAcquire(advisory.Mark(t.Context()), "entry", lockclient.Shared()); err != nil {
+		if _, err := w.Client("a", majorityOf(3)).TryAcquire(t.Context(), "entry", advisory, lockclient.Shared()); err != nil {
 			t.Errorf("TryAcquire of an advisory lock = %v, want it granted", err)
 		}
 		cfg := lockclient.Config{URL: "redis://" + w.Redis.Addr(), Dial: w.Host("b").DialContext, MajorityOf: 3}
@@ -424,3 +424,6 @@ func TestHolderRenewsOftenEnoughToOutlastAFailover(t *testing.T) {
 		})
 	}
 }
+
+// advisory marks a lock that guards no work.
+var advisory = lockclient.Private(private.LockOptions{Advisory: true}).Option()

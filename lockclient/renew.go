@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/lease"
 	"github.com/peerhq/peer/lockclient/internal/script"
@@ -189,13 +190,15 @@ func (l *Lock) DisableAutoRenew() {
 // *LostError if l is lost, and an *UnavailableError if Redis does not renew it: then l is
 // held until its Deadline, and Renew may be called again. If ctx is done, it returns
 // ctx's cause, and the renewal may still succeed.
-func (l *Lock) Renew(ctx context.Context) error {
+func (l *Lock) Renew(ctx context.Context) error { return l.renew(ctx, private.RideOut{}) }
+
+func (l *Lock) renew(ctx context.Context, rideOut private.RideOut) error {
 	if l == nil {
 		return errNilLock
 	}
 	renew := l.req.Renew(l.sharedValue)
 	err := l.client.renewer.renewNow(ctx, l, renew)
-	for l.client.store.rideOutRestart(ctx, err) {
+	for l.client.store.rideOutRestart(ctx, rideOut, err) {
 		err = l.client.renewer.renewNow(ctx, l, renew)
 	}
 	if err == nil || errors.Is(err, ErrLost) {
@@ -224,6 +227,6 @@ func (l *Lock) TopUp(ctx context.Context) {
 		return
 	}
 	if time.Until(l.Deadline()) <= l.req.TTL*2/3 {
-		_ = l.Renew(ctx)
+		_ = l.renew(ctx, l.req.rideOut)
 	}
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/peerhq/peer/internal/base/rideout"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
@@ -13,17 +13,16 @@ import (
 const minRestartPause = 10 * time.Millisecond
 
 // rideOutRestart reports whether to repeat a call that returned err, and if so, waits until the
-// next attempt is due. A call is repeated if ctx allows it (see package rideout) and Redis may just
-// be restarting.
-func (s *store) rideOutRestart(ctx context.Context, err error) bool {
+// next attempt is due. A call is repeated if o allows it and Redis may just be restarting.
+func (s *store) rideOutRestart(ctx context.Context, o private.RideOut, err error) bool {
 	pause, restarting := backend.RestartPause(err)
-	return restarting && s.pauseIfAllowed(ctx, pause)
+	return restarting && s.pauseIfAllowed(ctx, o, pause)
 }
 
 // rideOutRefusal is like rideOutRestart, for replies such as READONLY. Only releases use it.
-func (s *store) rideOutRefusal(ctx context.Context, err error, firstFailure time.Time) bool {
+func (s *store) rideOutRefusal(ctx context.Context, o private.RideOut, err error, firstFailure time.Time) bool {
 	pause, recent := backend.RefusalPause(err, firstFailure)
-	retry := recent && s.pauseIfAllowed(ctx, pause)
+	retry := recent && s.pauseIfAllowed(ctx, o, pause)
 	if retry {
 		s.AllowDial() // after READONLY, dials are limited to one a second
 	}
@@ -37,13 +36,13 @@ type releaseResult struct {
 	refused bool // a running Redis has refused an attempt
 }
 
-// release runs the script call, and repeats it during a restart or failover if ctx allows that.
-func (s *store) release(ctx context.Context, call script.Call) releaseResult {
+// release runs the script call, and repeats it during a restart or failover if o allows that.
+func (s *store) release(ctx context.Context, o private.RideOut, call script.Call) releaseResult {
 	r := releaseResult{Result: s.run(ctx, call, releaseGrace)}
 	firstFailure := time.Now()
 	for r.Err != nil {
-		refused := s.rideOutRefusal(ctx, r.Err, firstFailure)
-		retry := refused || s.rideOutRestart(ctx, r.Err)
+		refused := s.rideOutRefusal(ctx, o, r.Err, firstFailure)
+		retry := refused || s.rideOutRestart(ctx, o, r.Err)
 		if !retry {
 			break
 		}
@@ -54,14 +53,13 @@ func (s *store) release(ctx context.Context, call script.Call) releaseResult {
 	return r
 }
 
-// pauseIfAllowed waits for at most pause, and reports whether ctx allows another attempt.
-func (s *store) pauseIfAllowed(ctx context.Context, pause time.Duration) bool {
-	until, allowed := rideout.Allowed(ctx)
-	if !allowed {
+// pauseIfAllowed waits for at most pause, and reports whether o allows another attempt.
+func (s *store) pauseIfAllowed(ctx context.Context, o private.RideOut, pause time.Duration) bool {
+	if !o.Allowed {
 		return false
 	}
-	if !until.IsZero() {
-		left := time.Until(until)
+	if !o.Until.IsZero() {
+		left := time.Until(o.Until)
 		if left <= 0 {
 			return false
 		}
@@ -77,9 +75,9 @@ func (s *store) pauseIfAllowed(ctx context.Context, pause time.Duration) bool {
 }
 
 // outageOf returns why Redis cannot serve the queued request r, whose last failure is given. It
-// returns nil if Redis works, or if ctx does not ride out restarts.
+// returns nil if Redis works, or if r does not ride out restarts.
 func (c *Client) outageOf(ctx context.Context, r *request, failure error) error {
-	if _, allowed := rideout.Allowed(ctx); !allowed {
+	if !r.rideOut.Allowed {
 		return nil
 	}
 	if failure != nil && isTransient(failure) {

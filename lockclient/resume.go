@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient/internal/lease"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
@@ -43,11 +44,15 @@ func Resumable(secret string) Option {
 // Resume is exempt from the pause after a restart or failover, like a renewal. So forget the secret before
 // Release: a replica that missed the release and the next grant would give the hold back.
 func (c *Client) Resume(ctx context.Context, name, secret string) (*Lock, error) {
+	return c.resumeAcrossRestart(ctx, name, secret, private.RideOut{})
+}
+
+func (c *Client) resumeAcrossRestart(ctx context.Context, name, secret string, rideOut private.RideOut) (*Lock, error) {
 	if err := checkName(name); err != nil {
 		return nil, fmt.Errorf("resume lock: %w", err)
 	}
 	l, err := c.resume(ctx, name, secret)
-	for c.store.rideOutRestart(ctx, err) {
+	for c.store.rideOutRestart(ctx, rideOut, err) {
 		l, err = c.resume(ctx, name, secret)
 	}
 	if err != nil {

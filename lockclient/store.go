@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/peerhq/peer/internal/base/rideout"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient/internal/backend"
 	"github.com/peerhq/peer/lockclient/internal/script"
 	"github.com/peerhq/peer/lockclient/internal/task"
@@ -90,7 +90,7 @@ func (s *store) withdrawConfirmed(r *script.Request, atLeast time.Duration, conf
 			if err == nil {
 				successesNeeded--
 			}
-			if s.rideOutRestart(rideout.Allow(ctx), err) { // others may be waiting for this lock
+			if s.rideOutRestart(ctx, private.RideOutAlways, err) { // others may be waiting for this lock
 				continue
 			}
 			failures := attempt

@@ -7,26 +7,18 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
-// A TermTransfer passes the age of a Term to a planned successor of the primary, so that locks
-// are not paused. It serves `peer redis switch`, and programs that take locks have no use for it.
-//
-// It only reads and writes the term. Finish can give a lock two holders unless the caller has first made the
-// checks in internal/script/README.md.
-type TermTransfer struct {
-	ID        string // the old primary's replication ID
-	Servers   int    // the number of servers for which the term was recorded
-	FullSyncs int64  // the old primary's count of full syncs, all of which the term has outlasted
-	Evicted   int64  // its count of evicted keys, none of them in this term
-
-	transfer script.Transfer
-}
-
-// StartTermTransfer reads the term of cfg's locks from primary, and leaves a marker there for a minute. primary
+// StartTermTransfer begins to pass the age of a Term to a planned successor of the primary, so that locks are not
+// paused. It reads the term of cfg's locks from primary, and leaves a marker there for a minute. primary
 // must be connected to the database of cfg. If no client has reviewed the term, it does so first.
-func StartTermTransfer(ctx context.Context, cfg Config, primary redis.Scripter) (*TermTransfer, error) {
+//
+// finish records the term on successor. It changes nothing and returns false if that server's replication ID or its
+// count of full syncs is no longer the given one. It fails if the marker is gone. It can give a lock two
+// holders unless the caller has first made the checks in internal/script/README.md.
+func (privateCalls) StartTermTransfer(ctx context.Context, cfg Config, primary redis.Scripter) (_ private.Term, finish finishTransfer, _ error) {
 	cfg = cfg.withDefaults()
 	transfer := script.Transfer{Prefix: cfg.Prefix, Token: rand.Text()}
 	read := func() (script.ExportedTerm, error) {
@@ -39,16 +31,25 @@ func StartTermTransfer(ctx context.Context, cfg Config, primary redis.Scripter) 
 	term, err := read()
 	if errors.Is(err, script.ErrUnreviewed) {
 		if err := reviewTerm(ctx, cfg); err != nil {
-			return nil, err
+			return private.Term{}, nil, err
 		}
 		term, err = read()
 	}
 	if err != nil {
-		return nil, err
+		return private.Term{}, nil, err
 	}
 	transfer.Term = term
-	return &TermTransfer{ID: term.ID, Servers: term.Servers, FullSyncs: term.FullSyncs, Evicted: term.Evicted, transfer: transfer}, nil
+	finish = func(ctx context.Context, successor redis.Scripter, id string, fullSyncs int64) (bool, error) {
+		reply, err := eval(ctx, successor, transfer.Import(id, fullSyncs))
+		if err != nil {
+			return false, err
+		}
+		return script.DecodeImport(reply)
+	}
+	return private.Term{ID: term.ID, Servers: term.Servers, FullSyncs: term.FullSyncs, Evicted: term.Evicted}, finish, nil
 }
+
+type finishTransfer = func(ctx context.Context, successor redis.Scripter, id string, fullSyncs int64) (done bool, err error)
 
 // reviewTerm does once what a running client does every few seconds.
 func reviewTerm(ctx context.Context, cfg Config) error {
@@ -59,16 +60,6 @@ func reviewTerm(ctx context.Context, cfg Config) error {
 	defer c.Close()
 	_, err = c.confirmTerm(ctx)
 	return err
-}
-
-// Finish records the term on successor. It changes nothing and returns false if that server's replication ID
-// or its count of full syncs is no longer the given one. It fails if the marker is gone.
-func (t *TermTransfer) Finish(ctx context.Context, successor redis.Scripter, id string, fullSyncs int64) (done bool, err error) {
-	reply, err := eval(ctx, successor, t.transfer.Import(id, fullSyncs))
-	if err != nil {
-		return false, err
-	}
-	return script.DecodeImport(reply)
 }
 
 func eval(ctx context.Context, server redis.Scripter, call script.Call) (any, error) {

@@ -1,20 +1,33 @@
 package lockclient_test
 
 import (
+	"context"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
 var successorID = strings.Repeat("0", 39) + "1"
 
-func startTransfer(t *testing.T, w locktest.Env) *lockclient.TermTransfer {
+type transfer struct {
+	private.Term
+	Finish func(ctx context.Context, successor redis.Scripter, id string, fullSyncs int64) (bool, error)
+}
+
+func startTransfer(t *testing.T, w locktest.Env) transfer {
 	t.Helper()
-	return locktest.Must[*lockclient.TermTransfer](t)(
-		lockclient.StartTermTransfer(t.Context(), lockclient.Config{Redis: w.Admin(), MajorityOf: 3}, w.Admin()))
+	cfg := lockclient.Config{Redis: w.Admin(), MajorityOf: 3}
+	term, finish, err := lockclient.Private(private.LockOptions{}).StartTermTransfer(t.Context(), cfg, w.Admin())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return transfer{term, finish}
 }
 
 func TestTransferredTermCausesNoPause(t *testing.T) {

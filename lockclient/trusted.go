@@ -35,7 +35,7 @@ func (w *termWatcher) trust(term script.Term, err error) {
 // trustedFor returns the trusted term if it is old enough for r, and otherwise nil.
 func (w *termWatcher) trustedFor(r *request) *trustedTerm {
 	term := w.trusted.Load()
-	if term == nil || !r.guardsWork || term.age < r.TTL {
+	if term == nil || r.isAdvisory || term.age < r.TTL {
 		return nil
 	}
 	return term

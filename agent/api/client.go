@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/internal/base/naming"
+	"github.com/peerhq/peer/internal/base/private"
 )
 
 // Client sends requests to one agent. It is safe for concurrent use. An idle Client has
@@ -26,6 +27,8 @@ type Client struct {
 	timeout time.Duration
 	outage  *outageTracker
 	private *privatePool
+
+	statusOptions private.StatusOptions
 }
 
 // Option configures a Client.
@@ -72,6 +75,14 @@ func WithTLS(c *tls.Config) Option { return func(o *options) { o.tls = c } }
 // addr is HOST:PORT or the socket's path.
 func WithDialer(dial func(ctx context.Context, network, addr string) (net.Conn, error)) Option {
 	return func(o *options) { o.dial = dial }
+}
+
+// Private returns a client that shares everything with c, but reads the status with o. Other modules cannot
+// call it.
+func Private(c *Client, o private.StatusOptions) *Client {
+	variant := *c
+	variant.statusOptions = o
+	return &variant
 }
 
 const (

@@ -26,6 +26,8 @@ type fakeCluster struct {
 	changed chan struct{}
 }
 
+func (t *fakeCluster) StatusWithoutScan() api.Status { return t.Status(context.Background()) }
+
 func (t *fakeCluster) Status(context.Context) api.Status {
 	return api.Status{Schema: api.SchemaStatus, Node: api.StatusNode{Name: "a", Instance: "1"}}
 }

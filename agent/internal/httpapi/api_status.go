@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/internal/base/scanning"
+	"github.com/peerhq/peer/internal/base/private"
 )
 
 // doctorTimeout bounds one diagnosis; it is below httpserver.WriteTimeout.
@@ -31,11 +31,10 @@ type statusAPI struct {
 }
 
 func (a statusAPI) get(r *request) (any, error) {
-	ctx := r.Context()
-	if r.Header.Get(scanning.SkipHeader) != "" {
-		ctx = scanning.Skip(ctx)
+	if r.Header.Get(private.NoScanHeader) != "" {
+		return normalizeStatus(a.view.StatusWithoutScan()), nil
 	}
-	return normalizeStatus(a.view.Status(ctx)), nil
+	return normalizeStatus(a.view.Status(r.Context())), nil
 }
 
 func (a statusAPI) diagnose(r *request) (any, error) {

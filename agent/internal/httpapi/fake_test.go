@@ -89,6 +89,8 @@ func (a *fakeAgent) emit(typ api.EventType, text string) {
 }
 
 // Status shadows the embedded feed's Status method.
+func (a *fakeAgent) StatusWithoutScan() api.Status { return a.Status(context.Background()) }
+
 func (a *fakeAgent) Status(context.Context) api.Status {
 	a.mu.Lock()
 	defer a.mu.Unlock()

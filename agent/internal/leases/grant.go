@@ -9,8 +9,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/internal/base/retry"
-	"github.com/peerhq/peer/internal/base/rideout"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -76,7 +76,7 @@ func (t *Table) requestGrant(ctx context.Context, u access.User, name string, q 
 	if !q.streamed {
 		l.DisableAutoRenew()
 	}
-	lockinfo.TopUp(rideout.Allow(ctx), l, began, q.wait) // a lock handed over from the queue starts with a short lease, so renew it
+	lockinfo.TopUp(ctx, l, began, q.wait) // a lock handed over from the queue starts with a short lease, so renew it
 	lease, err := t.addLease(ctx, id, l, u, q)
 	return grant{id, lease}, err
 }
@@ -87,5 +87,5 @@ func releaseUndelivered(l *lockclient.Lock) {
 	ctx, cancel := context.WithTimeout(context.Background(), redisTimeout)
 	defer cancel()
 	_ = l.AtLeast(0)
-	_ = l.Release(rideout.Undelivered(ctx))
+	_ = lockclient.Private(private.LockOptions{Undelivered: true}).Release(ctx, l)
 }

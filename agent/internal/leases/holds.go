@@ -12,7 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/app/lockinfo"
-	"github.com/peerhq/peer/internal/base/rideout"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -132,7 +132,7 @@ const stopGrace = 1800 * time.Millisecond
 // renewalCheckDelay returns how long to wait before checking whether a lock was renewed. until is the
 // lock's current expiry time.
 func (t *Table) renewalCheckDelay(until time.Time, ttl time.Duration) time.Duration {
-	untilDue := max(time.Until(until)-rideout.LeftAtRenewal(ttl), 0)
+	untilDue := max(time.Until(until)-private.LeftAtRenewal(ttl), 0)
 	margin := max(ttl/50, 5*time.Millisecond)
 	return untilDue + margin
 }

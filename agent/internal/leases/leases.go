@@ -28,8 +28,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/internal/app/lockinfo"
-	"github.com/peerhq/peer/internal/base/advisory"
-	"github.com/peerhq/peer/internal/base/rideout"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -403,7 +402,8 @@ func (t *Table) renewSince(ctx context.Context, name string, r api.LeaseRequest,
 	}
 	if err == nil && !resumed { // Resume has renewed it
 		// If Redis stays down, the client must learn that well before its lease expires.
-		err = l.Renew(rideout.AllowFor(ctx, time.Until(l.Deadline())/2))
+		rideOut := private.RideOutFor(time.Until(l.Deadline()) / 2)
+		err = lockclient.Private(private.LockOptions{RideOut: rideOut}).Renew(ctx, l.Lock)
 	}
 	// A request that has waited may be older than the move, and must not take the lease back.
 	if !resumed && !r.Wait && mayHaveMoved(r.Lease, err) {
@@ -436,7 +436,7 @@ func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (a
 	if r.AtLeastMS != nil {
 		_ = setAtLeast(ctx, l.Lock, time.Duration(*r.AtLeastMS)*time.Millisecond) // on failure, Release stores the minimum hold time
 	}
-	err = l.Release(rideout.Allow(ctx))
+	err = l.release(ctx, private.RideOutAlways)
 	if isResumable(r.Lease) && errors.Is(err, lockclient.ErrClosed) {
 		return api.Released{}, stoppingProblem() // the client can release it after the agent's restart
 	}
@@ -487,14 +487,12 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	if q.hostPID != q.pid {
 		opts = append(opts, lockclient.WithHostPID(q.hostPID))
 	}
-	if q.sharing != nil && api.IsElectionLock(name) { // a candidate's entry
-		ctx = advisory.Mark(ctx)
+	isCandidatesEntry := q.sharing != nil && api.IsElectionLock(name)
+	rideOut := private.RideOutAlways
+	if wait != waitForever {
+		rideOut = private.RideOutFor(wait)
 	}
-	if wait == waitForever {
-		ctx = rideout.Allow(ctx)
-	} else {
-		ctx = rideout.AllowFor(ctx, wait)
-	}
+	opts = append(opts, lockclient.Private(private.LockOptions{Advisory: isCandidatesEntry, RideOut: rideOut}).Option())
 	l, err := lockinfo.AcquireWithin(ctx, t.client, name, wait, tryTimeout, errWaitTimeout, append(opts, q.sharing...))
 	if result := acquireResult(err); result != "" {
 		t.observe(result, time.Since(began))

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/base/rideout"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -56,7 +56,9 @@ func (l *liveLease) holderHadToStop() bool {
 }
 
 // Release releases the lock, and reports it as lost if its holder had to stop.
-func (l *liveLease) Release(ctx context.Context) error {
+func (l *liveLease) Release(ctx context.Context) error { return l.release(ctx, private.RideOut{}) }
+
+func (l *liveLease) release(ctx context.Context, rideOut private.RideOut) error {
 	o := l.outcome
 	o.firstRelease.Do(func() {
 		if l.Err() != nil || l.holderHadToStop() {
@@ -64,10 +66,7 @@ func (l *liveLease) Release(ctx context.Context) error {
 		}
 		o.gaveUp = !o.state.CompareAndSwap(outcomeOpen, outcomeReleased)
 	})
-	if o.gaveUp {
-		ctx = rideout.GiveUp(ctx)
-	}
-	err := l.Lock.Release(ctx)
+	err := lockclient.Private(private.LockOptions{RideOut: rideOut, GaveUp: o.gaveUp}).Release(ctx, l.Lock)
 	if errors.Is(err, lockclient.ErrLost) {
 		o.state.Store(outcomeLost)
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
-	"github.com/peerhq/peer/internal/base/rideout"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -136,7 +136,7 @@ func (t *Table) resume(ctx context.Context, name, id string, u access.User) erro
 	defer t.inFlight.Done()
 	ctx, cancel := context.WithTimeoutCause(ctx, redisTimeout, errSlowRedis)
 	defer cancel()
-	l, err := t.client.Resume(rideout.Allow(ctx), name, secretOf(id, u))
+	l, err := lockclient.Private(private.LockOptions{RideOut: private.RideOutAlways}).Resume(ctx, t.client, name, secretOf(id, u))
 	if err != nil {
 		return err
 	}
@@ -164,7 +164,7 @@ func (t *Table) awaitRenewal(ctx context.Context, l *liveLease) {
 	}
 	defer context.AfterFunc(t.stopped, cancel)()
 	defer context.AfterFunc(l.Context(), cancel)()
-	sleep(ctx, time.Until(l.Deadline())-rideout.LeftAtRenewal(l.ttl))
+	sleep(ctx, time.Until(l.Deadline())-private.LeftAtRenewal(l.ttl))
 }
 
 // detach leaves the resumable lock l in Redis for the restarted agent, and returns the

@@ -10,7 +10,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/lockinfo"
-	"github.com/peerhq/peer/internal/base/advisory"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -81,7 +81,8 @@ func (r *Redis) Publish(ctx context.Context, name, node, text string, slots int)
 func (r *Redis) SetLockTTL(ttl time.Duration) { r.entryTTL.Store(int64(EntryTTL(ttl))) }
 
 func (r *Redis) tryAcquire(ctx context.Context, name string, opts []lockclient.Option) (*lockclient.Lock, error) {
-	lock, err := r.client.TryAcquire(advisory.Mark(ctx), name, opts...)
+	advisory := lockclient.Private(private.LockOptions{Advisory: true}).Option()
+	lock, err := r.client.TryAcquire(ctx, name, append(slices.Clip(opts), advisory)...)
 	if _, differ := errors.AsType[*lockclient.SlotsError](err); differ {
 		return nil, fmt.Errorf("%w: %w", ErrSlotsDiffer, err)
 	}

@@ -83,6 +83,8 @@ type fakeView struct {
 	agent *fakeAgent
 }
 
+func (f fakeView) StatusWithoutScan() api.Status { return f.Status(context.Background()) }
+
 func (f fakeView) Status(context.Context) api.Status {
 	f.agent.mu.Lock()
 	defer f.agent.mu.Unlock()

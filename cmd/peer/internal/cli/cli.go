@@ -21,7 +21,6 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
-	"github.com/peerhq/peer/internal/base/scanning"
 )
 
 // App returns all commands, in the order of `peer help`.
@@ -95,7 +94,6 @@ type invocation struct {
 // Redis.
 func action(run func(*invocation) error) func(*cmdline.Call) error {
 	return func(c *cmdline.Call) error {
-		c.Context = scanning.Skip(c.Context)
 		inv := &invocation{c, newLocator(c)}
 		err := run(inv)
 		if _, ok := errors.AsType[*api.UnreachableError](err); ok && inv.locator.ConfigErrorHint() != "" {
@@ -113,7 +111,7 @@ func action(run func(*invocation) error) func(*cmdline.Call) error {
 // statusAction is like action, for a command that shows the status and so needs all of it.
 func statusAction(run func(*invocation) error) func(*cmdline.Call) error {
 	return action(func(inv *invocation) error {
-		inv.Context = scanning.Allow(inv.Context)
+		inv.locator.MayScan = true
 		return run(inv)
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/app/recorder"
 	"github.com/peerhq/peer/internal/app/schedule"
-	"github.com/peerhq/peer/internal/base/rideout"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -62,11 +62,11 @@ func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 	if r.Command != "" {
 		opts = append(opts, lockclient.WithCommand(r.Command))
 	}
-	// With this mark, a wait that ends during an outage reports the outage, as it does in the agent. Its time
+	// With this option, a wait that ends during an outage reports the outage, as it does in the agent. Its time
 	// of 0 allows no retries.
-	marked := rideout.AllowFor(ctx, 0)
+	opts = append(opts, lockclient.Private(private.LockOptions{RideOut: private.RideOutFor(0)}).Option())
 	began := time.Now()
-	lock, err := lockinfo.AcquireWithin(marked, l.client, r.Name, r.Limit(), redisReplyTimeout, errWaitTimeout, opts)
+	lock, err := lockinfo.AcquireWithin(ctx, l.client, r.Name, r.Limit(), redisReplyTimeout, errWaitTimeout, opts)
 	if err != nil {
 		return nil, l.explain(err)
 	}

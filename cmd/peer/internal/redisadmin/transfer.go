@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -35,6 +36,8 @@ type transfer struct {
 	*Admin
 	evidence
 	origin time.Time // of the clocks' offsets
+
+	recordTerm func(ctx context.Context, successor redis.Scripter, id string, fullSyncs int64) (done bool, err error)
 }
 
 // startTransfer reads the term of primary and the state of all servers. It must come before the pause.
@@ -49,11 +52,11 @@ func (a *Admin) startTransfer(ctx context.Context, primary node, replicas []stri
 		return nil, err
 	}
 	defer server.Close()
-	term, err := lockclient.StartTermTransfer(ctx, a.cfg.Locks, server.WithTimeout(termWriteTimeout))
+	term, recordTerm, err := lockclient.Private(private.LockOptions{}).StartTermTransfer(ctx, a.cfg.Locks, server.WithTimeout(termWriteTimeout))
 	if err != nil {
 		return nil, fmt.Errorf("read the term from %s: %w", primary.label, err)
 	}
-	t := &transfer{Admin: a, evidence: evidence{term: *term, old: primary.addr}, origin: time.Now()}
+	t := &transfer{Admin: a, evidence: evidence{term: term, old: primary.addr}, recordTerm: recordTerm, origin: time.Now()}
 	t.before = t.askWithClocks(ctx, append([]string{t.old}, replicas...))
 	return t, nil
 }
@@ -108,7 +111,7 @@ func (t *transfer) try(ctx context.Context, demoted time.Time) error {
 		return waitError(err.Error())
 	}
 	defer server.Close()
-	done, err := t.term.Finish(ctx, server, successor.info["master_replid"], successor.number("sync_full"))
+	done, err := t.recordTerm(ctx, server, successor.info["master_replid"], successor.number("sync_full"))
 	switch {
 	case err != nil:
 		return fmt.Errorf("record the term on %s: %w", successor.label, err)

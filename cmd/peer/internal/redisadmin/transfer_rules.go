@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -17,8 +18,8 @@ const (
 
 // An evidence is what the servers have reported around a switch.
 type evidence struct {
-	term           lockclient.TermTransfer // read from the old primary before the pause
-	old, successor string                  // addresses
+	term           private.Term // read from the old primary before the pause
+	old, successor string       // addresses
 	// before is from before the pause, and after is from after the demotion. Both are by address. In after, the
 	// successor was asked first, so that its count of full syncs is older than the others' reports.
 	before, after map[string]node

@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/internal/base/private"
 )
 
 // cleanSwitch returns the evidence of a switch from a to b, after which these servers were asked.
 func cleanSwitch(servers int, asked ...string) evidence {
 	e := evidence{
-		term: lockclient.TermTransfer{ID: "old", Servers: servers, FullSyncs: 2}, old: "a", successor: "b",
+		term: private.Term{ID: "old", Servers: servers, FullSyncs: 2}, old: "a", successor: "b",
 		before: map[string]node{}, after: map[string]node{},
 	}
 	for _, name := range asked {

@@ -1,0 +1,36 @@
+package lockclient
+
+import (
+	"context"
+
+	"github.com/peerhq/peer/internal/base/private"
+)
+
+// Private returns variants of this package's calls for the agent and the commands of peer. Other modules
+// cannot call it.
+func Private(o private.LockOptions) privateCalls { return privateCalls{o} }
+
+// privateCalls are the calls of Client and Lock, with options that the public ones leave at zero.
+type privateCalls struct{ options private.LockOptions }
+
+// Option applies Advisory and RideOut to a request for a lock. RideOut also covers the lock's TopUp.
+func (p privateCalls) Option() Option {
+	return func(r *request) {
+		r.isAdvisory = p.options.Advisory
+		r.rideOut = p.options.RideOut
+	}
+}
+
+func (p privateCalls) Renew(ctx context.Context, l *Lock) error {
+	return l.renew(ctx, p.options.RideOut)
+}
+
+func (p privateCalls) Release(ctx context.Context, l *Lock) error { return l.release(ctx, p.options) }
+
+func (p privateCalls) Resume(ctx context.Context, c *Client, name, secret string) (*Lock, error) {
+	return c.resumeAcrossRestart(ctx, name, secret, p.options.RideOut)
+}
+
+func (p privateCalls) Page(ctx context.Context, c *Client, after string, limit int) (infos []Info, next string, err error) {
+	return c.page(ctx, after, limit, p.options.InBackground)
+}
