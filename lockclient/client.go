@@ -39,6 +39,7 @@ type Client struct {
 	seq  atomic.Uint64 // sequence number of the last request
 	meta string        // default holder metadata (node, PID, command), encoded for Redis
 
+	onlyReads     bool // set for CheckExclusive, which must leave no trace in Redis
 	servers       serverCount
 	usesMiniredis atomic.Bool // see detectMiniredis
 
@@ -90,6 +91,9 @@ func (c *Client) open() (err error) {
 	cfg.OnHealth = c.healthChanged
 	// Mark takes and releases a test lock. The backend sees from that whether Redis accepts writes.
 	cfg.ProbeWrite = func(timeout time.Duration) {
+		if c.onlyReads {
+			return
+		}
 		ctx, cancel := context.WithTimeout(c.store.lifetime, timeout)
 		defer cancel()
 		_, _ = c.Mark(ctx)

@@ -125,7 +125,7 @@ func CheckExclusive(ctx context.Context, cfg Config) error {
 	cfg.Logger = nil
 	cfg.OnEvent = nil
 	cfg.OnForecast = nil
-	c := &Client{cfg: cfg.withDefaults(), closed: make(chan struct{})}
+	c := &Client{cfg: cfg.withDefaults(), onlyReads: true, closed: make(chan struct{})}
 	if err := c.open(); err != nil {
 		return fmt.Errorf("start lock client: %w", err)
 	}
