@@ -113,9 +113,12 @@ func TestFixturesKeepTestsAwayFromTheRealAgent(t *testing.T) {
 		if err == nil || !bytes.Contains(out, []byte("out of ports")) {
 			h.Errorf("with a broken peer dev: %v, want a failure that shows the cause:\n%s", err, out)
 		}
-		const ownProbe = "peer:{peer doctor}:f" // every agent tests Redis when it starts
-		if keys := h.tellRedis("KEYS", "*"); keys != "" && keys != ownProbe {
-			h.Errorf("the real Redis has the keys %q, want none", keys)
+		// Every agent tests Redis and records its term when it starts.
+		ownKeys := []string{"peer:{peer doctor}:f", "peer:term", "peer:term:notes"}
+		for key := range strings.Lines(h.tellRedis("KEYS", "*")) {
+			if key = strings.TrimSpace(key); !slices.Contains(ownKeys, key) {
+				h.Errorf("the real Redis has the key %q, want only those of its agent", key)
+			}
 		}
 	})
 }
