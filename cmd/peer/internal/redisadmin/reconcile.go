@@ -100,8 +100,11 @@ func (r *run) step(ctx context.Context, p plan) (isDone bool, err error) {
 		return false, waitError(p.wait)
 	}
 	for _, n := range p.mustSave {
-		if err := r.sendChange(ctx, Change{Server: n.label, target: n.endpoint}); err != nil {
+		if err := r.sendChange(ctx, Change{Server: n.label, target: n}); err != nil {
 			return false, err
+		}
+		if n.hidesFailedSaves() && n.statConfig() == nil {
+			r.changeWarnings = append(r.changeWarnings, n.label+" does not report whether it has saved its settings: check its log, or upgrade it to Redis 7")
 		}
 	}
 	return true, nil
@@ -143,13 +146,13 @@ func (r *run) record(c Change) {
 
 // sendChange has the target of c save its settings, and sends the commands of c only if that works.
 func (a *Admin) sendChange(ctx context.Context, c Change) error {
-	rdb, err := a.connect(ctx, c.target)
+	rdb, err := a.connect(ctx, c.target.endpoint)
 	if err != nil {
 		return exit.WithCode(exit.Unavailable, fmt.Errorf("connect to %s: %w", c.Server, err))
 	}
 	defer rdb.Close()
 	save := c.target.saveCommand()
-	if err := send(ctx, rdb, save); isReply(err) {
+	if err := saveSettings(ctx, rdb, c.target); isReply(err) || errors.Is(err, errNotRewritten) {
 		return refusef("%s cannot save its settings (%w): start it with a configuration file, in a directory that it may write to", c.Server, err)
 	} else if err != nil {
 		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s does not respond (%w): check its log, and run this command again", c.Server, err))

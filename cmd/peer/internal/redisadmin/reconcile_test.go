@@ -3,7 +3,10 @@ package redisadmin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -17,7 +20,7 @@ import (
 func TestReconcileLooksAgainAfterAFailureThatMayPass(t *testing.T) {
 	errReset := errors.New("connection reset by peer")
 	silent := plan{err: exit.WithCode(exit.Unavailable, errReset)}
-	change := plan{changes: []Change{{target: endpoint{addr: "10.0.0.1:6379"}}}}
+	change := plan{changes: []Change{{target: node{endpoint: endpoint{addr: "10.0.0.1:6379"}}}}}
 	handover := plan{changes: []Change{{apply: func(context.Context, *Admin) ([]string, error) { return nil, errReset }}}}
 	for name, c := range map[string]struct {
 		plans []plan // all of them must be used, and no more
@@ -90,6 +93,47 @@ func TestReconcileSucceedsOnlyIfTheChangeIsSaved(t *testing.T) {
 				})
 				if statusOf(err) != tt.wantStatus || !slices.Equal(sent, tt.want) {
 					t.Errorf("reconcile = %v after %q, want status %d after %q", err, sent, tt.wantStatus, tt.want)
+				}
+			})
+		})
+	}
+}
+
+// This Sentinel replies OK to every save.
+func TestSaveOfSentinel6IsJudgedByItsFile(t *testing.T) {
+	for name, tt := range map[string]struct {
+		version           string
+		isLocal, replaces bool
+		wantStatus        int
+		want              string
+	}{
+		"it replaces its file":  {"6.2.6", true, true, exit.OK, "<nil> []"},
+		"it leaves its file":    {"6.2.6", true, false, exit.Refused, "cannot save its settings (it has not rewritten"},
+		"it is on another host": {"6.2.6", false, false, exit.OK, "does not report whether it has saved"},
+		"Redis 7 is believed":   {"7.0.15", true, false, exit.OK, "<nil> []"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			file := filepath.Join(t.TempDir(), "sentinel.conf")
+			replace := func() {
+				if err := errors.Join(os.WriteFile(file+".new", nil, 0o600), os.Rename(file+".new", file)); err != nil {
+					t.Error(err)
+				}
+			}
+			replace()
+			synctest.Test(t, func(t *testing.T) {
+				network := fakeNetwork{reply: func(string, []string) string {
+					if tt.replaces {
+						replace()
+					}
+					return replyOK
+				}}
+				sentinel := node{
+					endpoint: endpoint{addr: "10.0.0.1:26379", isSentinel: true}, isLocal: tt.isLocal,
+					info: map[string]string{"redis_version": tt.version, "config_file": file},
+				}
+				result, err := network.admin().reconcile(t.Context(), func([]Change) plan { return plan{mustSave: []node{sentinel}} })
+				if got := fmt.Sprint(err, result.Warnings); statusOf(err) != tt.wantStatus || !strings.Contains(got, tt.want) {
+					t.Errorf("the error and the warnings are %s (status %d), want %q and status %d", got, statusOf(err), tt.want, tt.wantStatus)
 				}
 			})
 		})

@@ -98,7 +98,7 @@ type Change struct {
 	Summary string `json:"change"` // such as "require the password"
 
 	isSwitch bool // it makes the primary on this host a replica
-	target   endpoint
+	target   node
 	commands []command // sent in one write, so that no interruption comes between them
 	// apply, if it is set, replaces commands. A waitError means that it has changed nothing yet.
 	apply func(context.Context, *Admin) (warnings []string, err error)
@@ -122,7 +122,7 @@ type plan struct {
 
 // change adds a change of n that also saves it.
 func (p *plan) change(n node, summary string, commands ...command) {
-	p.changes = append(p.changes, Change{Server: n.label, Summary: summary, target: n.endpoint, commands: append(commands, n.saveCommand())})
+	p.changes = append(p.changes, Change{Server: n.label, Summary: summary, target: n, commands: append(commands, n.saveCommand())})
 }
 
 func (e endpoint) saveCommand() command {

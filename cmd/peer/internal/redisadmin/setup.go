@@ -213,7 +213,7 @@ func (s *setup) configureServer(primary node) error {
 		// This must not be saved before the file is complete, or a restart would lose the data. The next
 		// change saves it, and stays due until then.
 		s.changes = append(s.changes, Change{
-			Server: server.label, Summary: "turn on the append-only file", target: server.endpoint,
+			Server: server.label, Summary: "turn on the append-only file", target: server,
 			commands: []command{{"CONFIG", "SET", "appendfsync", "everysec"}, {"CONFIG", "SET", "appendonly", "yes"}},
 		})
 	}

@@ -21,7 +21,12 @@ func (n node) checkVersion() error {
 
 // replicatesExpiryTimes reports whether n's replicas expire a key at the same time as n. Redis 6 sends them a
 // duration instead.
-func (n node) replicatesExpiryTimes() bool { return !strings.HasPrefix(n.info["redis_version"], "6.") }
+func (n node) replicatesExpiryTimes() bool { return !n.isRedis6() }
+
+// hidesFailedSaves reports whether n replies OK to a save that has failed, as the Sentinel of Redis 6 does.
+func (n node) hidesFailedSaves() bool { return n.isSentinel && n.isRedis6() }
+
+func (n node) isRedis6() bool { return strings.HasPrefix(n.info["redis_version"], "6.") }
 
 // release returns the server's product and version, such as "Redis 7.0". The patch level does not affect
 // the format of a sync. Valkey reports a fixed redis_version.
