@@ -50,9 +50,9 @@ func (a *Admin) demote(ctx context.Context, n *node, primary string) (warnings [
 	resumed := pipe.Do(ctx, resumeWrites...)
 	_, _ = pipe.Exec(ctx)
 	if resumed.Err() != nil {
-		return nil, resumed.Err()
+		return nil, fmt.Errorf("%s follows %s, but may still hold writes back (%w): check that it is running", n.label, primary, resumed.Err())
 	}
-	_ = resumePings(ctx, server) // the next report shows a failure
+	_ = removeSafeguards(ctx, server) // the next report shows a failure
 	if err := server.ConfigRewrite(ctx).Err(); err != nil {
 		return []string{fmt.Sprintf("%s has not saved its new role (%v), and would restart as a second primary: add `replicaof %s %s` to its configuration",
 			n.label, err, hostOf(primary), portOf(primary))}, nil

@@ -17,6 +17,12 @@ import (
 const (
 	// maxPause ends the pause of writes even if this process dies.
 	maxPause = 30 * time.Second
+	// The deadlines count from the start of the pause. The failover is requested by the first or never, and is
+	// cancelled at the second, so that no replica is promoted once the pause has run out. The third gives the
+	// Sentinels time to hear from the primary again.
+	requestDeadline   = 10 * time.Second
+	promotionDeadline = maxPause - 5*time.Second
+	outcomeDeadline   = maxPause + 3*time.Second
 	// catchUpTimeout is three of the reports that a replica sends every second.
 	catchUpTimeout = 3 * time.Second
 	// handOverPollInterval is the period of Sentinel's own timer.
@@ -40,19 +46,22 @@ type handover struct {
 	*Admin
 	replication                  // the latest state before the failover
 	server, leader *redis.Client // connected to the primary and to the Sentinel
-	from           string        // the primary's address, as the Sentinel knows it
+	sentinels      []node        // all that named the primary before the handover
+	pauseBegan     time.Time     // no later than in Redis
 	pausedAt       int64         // the offset that all promotable replicas have reached in the pause, or 0
+	hasRequested   bool          // the Sentinel may have begun a failover
 }
 
-// handOver has sentinel replace primary. SENTINEL FAILOVER alone would lose locks, because the old
-// primary keeps accepting writes. So its writes are paused until it has become a replica.
-func (a *Admin) handOver(ctx context.Context, primary, sentinel node) (warnings []string, err error) {
-	h := handover{Admin: a, replication: replication{primary: primary, sentinel: sentinel}, from: sentinel.view.Primary}
+// handOver has the first of sentinels replace primary. SENTINEL FAILOVER alone would lose locks, because the old
+// primary keeps accepting writes. So its writes are paused until it has become a replica. If the pause runs out
+// first, the safeguards take its place.
+func (a *Admin) handOver(ctx context.Context, primary node, sentinels []node) (warnings []string, err error) {
+	h := handover{Admin: a, replication: replication{primary: primary, sentinel: sentinels[0]}, sentinels: sentinels}
 	if h.server, err = a.connectTo(ctx, primary); err != nil {
 		return nil, err
 	}
 	defer h.server.Close()
-	if h.leader, err = a.connectTo(ctx, sentinel); err != nil {
+	if h.leader, err = a.connectTo(ctx, h.sentinel); err != nil {
 		return nil, err
 	}
 	defer h.leader.Close()
@@ -69,7 +78,7 @@ func (a *Admin) handOver(ctx context.Context, primary, sentinel node) (warnings 
 		return nil, context.Cause(ctx)
 	}
 	// Stopping halfway would leave every application's writes paused.
-	addr, warnings, err := h.replacePrimary(context.WithoutCancel(ctx), term != nil)
+	addr, warnings, err := h.replacePrimary(context.WithoutCancel(ctx))
 	if err != nil {
 		return warnings, err
 	}
@@ -83,20 +92,23 @@ func (a *Admin) handOver(ctx context.Context, primary, sentinel node) (warnings 
 }
 
 // replacePrimary returns the address of the new primary, once the old one follows it.
-func (h *handover) replacePrimary(ctx context.Context, withoutPings bool) (addr string, warnings []string, err error) {
+func (h *handover) replacePrimary(ctx context.Context) (addr string, warnings []string, err error) {
 	h.cfg.OnWait("writes are paused while " + h.sentinel.label + " promotes a replica")
-	if withoutPings {
-		suspendPings(ctx, h.server)
-		defer resumePings(ctx, h.server) // for an abort; a demotion resumes them, and drops this connection
+	if err := addSafeguards(ctx, h.server); err != nil {
+		warnings = append(warnings, fmt.Sprintf("%s cannot use %s (%v), so a switch that is killed can lose writes", h.primary.label, minReplicas, err))
 	}
-	deadline := time.Now().Add(maxPause - 2*time.Second)
-	if err := h.startFailover(ctx); err != nil {
-		return "", nil, h.abort(ctx, err)
+	err = h.startFailover(ctx)
+	if err == nil {
+		addr, err = h.awaitLeader(ctx)
 	}
-	if addr, err = h.awaitSuccessor(ctx, deadline); err != nil {
-		return "", nil, err
+	if err != nil {
+		addr, err = h.awaitAllSentinels(ctx, err)
 	}
-	old, warnings, err := h.demoteAt(ctx, h.primary, addr)
+	if err != nil {
+		return "", warnings, err
+	}
+	old, demotionWarnings, err := h.demoteAt(ctx, h.primary, addr)
+	warnings = append(warnings, demotionWarnings...)
 	if err != nil {
 		return addr, warnings, err
 	}
@@ -144,7 +156,7 @@ func (h *handover) refresh(ctx context.Context, addrs []string, timeout time.Dur
 
 // isUnderWay reports whether the Sentinel has begun or completed a failover.
 func (h *handover) isUnderWay() bool {
-	return h.sentinel.view.Master.HasAnyFlag("failover_in_progress") || h.sentinel.view.Primary != h.from
+	return h.sentinel.view.Master.HasAnyFlag("failover_in_progress") || !h.namesOldPrimary(h.sentinel.view)
 }
 
 // awaitReplicas comes before the pause, so that a replica that lags delays no write. It returns a waitError
@@ -169,6 +181,7 @@ func (h *handover) awaitReplicas(ctx context.Context) error {
 
 // startFailover pauses the writes, and starts the failover once each promotable replica has them all.
 func (h *handover) startFailover(ctx context.Context) error {
+	h.pauseBegan = time.Now()
 	if err := send(ctx, h.server, pauseWrites); err != nil {
 		return fmt.Errorf("pause the writes of %s: %w", h.primary.label, err)
 	}
@@ -178,6 +191,7 @@ func (h *handover) startFailover(ctx context.Context) error {
 			return err
 		}
 		if h.isUnderWay() { // another run has started it, and needs the pause too
+			h.hasRequested = true
 			return nil
 		}
 		written := h.primary.number("master_repl_offset")
@@ -190,32 +204,20 @@ func (h *handover) startFailover(ctx context.Context) error {
 			return errors.New(err.Error()) // not a waitError, because another attempt would pause the writes again
 		}
 	}
+	return h.requestFailover(ctx)
+}
+
+// requestFailover sends nothing after requestDeadline, as when this process has been stopped.
+func (h *handover) requestFailover(ctx context.Context) error {
+	if time.Since(h.pauseBegan) >= requestDeadline {
+		return fmt.Errorf("this command was stopped or delayed for over %v; run it again", requestDeadline)
+	}
+	ctx, cancel := context.WithDeadline(ctx, h.pauseBegan.Add(requestDeadline))
+	defer cancel()
 	err := send(ctx, h.leader, command{"SENTINEL", "FAILOVER", h.want.name})
 	if isReply(err) && !redis.HasErrorPrefix(err, "INPROG") {
 		return fmt.Errorf("%s has refused the failover (%w); `peer doctor` checks the replicas", h.sentinel.label, err)
 	}
+	h.hasRequested = true
 	return nil
-}
-
-func (h *handover) abort(ctx context.Context, reason error) error {
-	return errors.Join(fmt.Errorf("the primary has not moved: %w", reason), send(ctx, h.server, resumeWrites))
-}
-
-// awaitSuccessor returns the address of the replica that the Sentinel has promoted. The old primary must not
-// be demoted before then: if that replica died unseen, the Sentinels would be left without a primary.
-func (h *handover) awaitSuccessor(ctx context.Context, deadline time.Time) (addr string, err error) {
-	for ; time.Now().Before(deadline); time.Sleep(handOverPollInterval) {
-		view, err := redisconn.AskSentinel(ctx, h.leader, h.want.name)
-		switch {
-		case err != nil || view.Master == nil: // it may still switch, so the pause must run out
-			return "", exit.WithCode(exit.Unavailable, fmt.Errorf(
-				"%s has stopped responding, so writes stay paused for up to %v: run this command again", h.sentinel.label, maxPause))
-		case view.Primary != h.from:
-			return view.Primary, nil
-		case !view.Master.HasAnyFlag("failover_in_progress"):
-			return "", h.abort(ctx, fmt.Errorf("%s has aborted the failover; check its log", h.sentinel.label))
-		}
-	}
-	return "", exit.WithCode(exit.Timeout, fmt.Errorf(
-		"%s has promoted no replica in %v, but may still do so, which can lose locks: check its log, and run this command again", h.sentinel.label, maxPause))
 }

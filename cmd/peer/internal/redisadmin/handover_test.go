@@ -30,16 +30,25 @@ type fakeCluster struct {
 	lead              time.Duration // of b's clock
 	deniesScripts     bool
 	pingPeriod        string // of a; the default is 10
+	minReplicas       string // of a; the default is 0
+	deniesConfig      bool
+	// sentinel, if it is set, plays a failover that promotes nothing by itself. It returns further fields of the
+	// primary in the Sentinel on host, or isDown.
+	sentinel func(c *fakeCluster, host string) string
 
 	pausedAt            time.Time
 	isPromoted, demoted bool
+	isReset             bool
 	isQueueing          bool // after MULTI
 }
+
+const isDown = "down"
 
 func (c *fakeCluster) start() *Admin {
 	c.reply = c.answer
 	c.isPromoted = c.isPromotedAlready
 	c.pingPeriod = cmp.Or(c.pingPeriod, "10")
+	c.minReplicas = cmp.Or(c.minReplicas, "0")
 	return c.admin()
 }
 
@@ -85,9 +94,19 @@ func (c *fakeCluster) info(addr string) string {
 	return infoReply("%s %s role:master %s", common, ids, listed.String())
 }
 
-func (c *fakeCluster) answerAsSentinel(args []string) string {
+func (c *fakeCluster) answerAsSentinel(host string, args []string) string {
+	var fields string
+	if c.sentinel != nil && !c.pausedAt.IsZero() {
+		fields = c.sentinel(c, host)
+	}
+	if fields == isDown {
+		return "-ERR down\r\n"
+	}
+	if c.isPromoted {
+		fields = "config-epoch 1"
+	}
 	describe := func(addr string) string {
-		return words(fmt.Sprintf("ip %s port 6379 runid %s master-link-status ok down-after-milliseconds 5000", hostOf(addr), addr))
+		return words(fmt.Sprintf("ip %s port 6379 runid %s master-link-status ok down-after-milliseconds 5000 %s", hostOf(addr), addr, fields))
 	}
 	switch strings.Join(args, " ") {
 	case "SENTINEL master main":
@@ -98,7 +117,11 @@ func (c *fakeCluster) answerAsSentinel(args []string) string {
 		return array(describe(c.replicas()[0]), describe(c.replicas()[1]))
 	case "SENTINEL FAILOVER main":
 		c.record(args)
-		c.isPromoted = true
+		c.isPromoted = c.sentinel == nil
+		return replyOK
+	case "SENTINEL RESET main":
+		c.record(args)
+		c.isReset = true
 		return replyOK
 	}
 	return array()
@@ -121,7 +144,7 @@ func (c *fakeCluster) answer(addr string, args []string) string {
 	line := strings.Join(args, " ")
 	switch {
 	case portOf(addr) == "26379":
-		return c.answerAsSentinel(args)
+		return c.answerAsSentinel(hostOf(addr), args)
 	case addr == addrC && c.isSilent:
 		return ""
 	case line == "INFO":
@@ -136,12 +159,16 @@ func (c *fakeCluster) answer(addr string, args []string) string {
 		return words(fmt.Sprint(now.Unix(), " ", now.Nanosecond()/1000))
 	case args[0] == "EVAL":
 		return c.answerScript(addr, args[3], args[5:])
-	case line == "CONFIG get "+pingPeriod && addr == addrA:
-		return words(pingPeriod + " " + c.pingPeriod)
-	case line == "CONFIG get "+pingPeriod:
+	case strings.HasPrefix(line, "CONFIG get") && c.deniesConfig:
+		return "-NOPERM this user has no permissions to run the 'config|get' command\r\n"
+	case strings.HasPrefix(line, "CONFIG get") && addr == addrA:
+		return words(strings.Join([]string{pingPeriod, c.pingPeriod, minReplicas, c.minReplicas}, " "))
+	case strings.HasPrefix(line, "CONFIG get"):
 		return array()
 	case strings.HasPrefix(line, "CONFIG SET "+pingPeriod):
 		c.pingPeriod = args[3]
+	case strings.HasPrefix(line, "CONFIG SET "+minReplicas):
+		c.minReplicas = args[3]
 	case line == "MULTI", c.isQueueing: // the check of the rights, which ends with REPLICAOF
 		c.isQueueing = args[0] != "REPLICAOF"
 		return replyOK
@@ -154,41 +181,47 @@ func (c *fakeCluster) answer(addr string, args []string) string {
 	return replyOK
 }
 
-func TestSwitchPromotesOnlyWhenEveryReplicaHasEveryWrite(t *testing.T) {
-	demotion := func(at string) []string {
-		return []string{at + " REPLICAOF 10.0.0.2 6379", at + " CLIENT KILL TYPE normal", at + " CLIENT KILL TYPE pubsub", at + " CLIENT UNPAUSE", at + " CONFIG rewrite"}
+// logAt returns the log of commands that are all sent at the same time.
+func logAt(at string, commands ...string) (log []string) {
+	for _, c := range commands {
+		log = append(log, at+" "+c)
 	}
-	switched := func(pausedAt, promotedAt string) []string {
-		return append([]string{pausedAt + " CLIENT PAUSE 30000 WRITE", promotedAt + " SENTINEL FAILOVER main"}, demotion(promotedAt)...)
-	}
-	for name, tt := range map[string]struct {
-		cluster    *fakeCluster
-		want       []string
-		wantStatus int
-		wantErr    string
-	}{
-		"all are in sync":                      {cluster: &fakeCluster{}, want: switched("0s", "0s")},
-		"a replica catches up in the pause":    {cluster: &fakeCluster{catchUp: time.Second}, want: switched("0s", "1s")},
-		"a replica lags before the pause":      {cluster: &fakeCluster{inSyncAt: 8 * time.Second}, want: switched("8s", "8s")},
-		"a silent one is judged by its report": {cluster: &fakeCluster{isSilent: true, catchUp: time.Second}, want: switched("6s", "7s")},
-		"a replica never catches up": {
-			cluster: &fakeCluster{inSyncAt: time.Hour}, wantStatus: exit.Timeout, wantErr: "the replica at 10.0.0.3:6379 is not in sync",
-		},
-		"a replica stalls in the pause": {
-			cluster: &fakeCluster{catchUp: time.Hour}, want: []string{"0s CLIENT PAUSE 30000 WRITE", "3.1s CLIENT UNPAUSE"},
-			wantStatus: exit.Failed, wantErr: "the primary has not moved: the replica at 10.0.0.3:6379 is not in sync",
-		},
-		"a ping follows the promotion": {cluster: &fakeCluster{lateBytes: pingSize}, want: switched("0s", "0s")},
-		"a write follows the promotion": {
-			cluster: &fakeCluster{lateBytes: 31}, want: switched("0s", "0s"),
-			wantStatus: exit.Failed, wantErr: "writes may have been lost: it lacks the last 31 bytes",
-		},
-		"an interrupted switch is completed": {cluster: &fakeCluster{isPromotedAlready: true}, want: demotion("0s")},
-		"its pause has run out": {
-			cluster: &fakeCluster{isPromotedAlready: true, lateBytes: 31}, want: demotion("0s"),
-			wantStatus: exit.Failed, wantErr: "writes may have been lost",
-		},
-	} {
+	return log
+}
+
+func pauseAt(at string) []string {
+	return logAt(at, "CONFIG SET repl-ping-replica-period 1718000010", "CONFIG SET min-replicas-to-write 1", "CLIENT PAUSE 30000 WRITE")
+}
+
+func resumeAt(at string) []string {
+	return logAt(at, "CLIENT UNPAUSE", "CONFIG SET min-replicas-to-write 0", "CONFIG SET repl-ping-replica-period 10")
+}
+
+func demoteAt(at string) []string {
+	return slices.Concat(logAt(at, "REPLICAOF 10.0.0.2 6379", "CLIENT KILL TYPE normal", "CLIENT KILL TYPE pubsub"), resumeAt(at), logAt(at, "CONFIG rewrite"))
+}
+
+func switched(pausedAt, promotedAt string) []string {
+	return slices.Concat(pauseAt(pausedAt), logAt(promotedAt, "SENTINEL FAILOVER main"), demoteAt(promotedAt))
+}
+
+// killed returns c as a switch leaves it that is killed after the promotion.
+func killed(c *fakeCluster) *fakeCluster {
+	c.isPromotedAlready = true
+	c.pingPeriod = "1718000010"
+	c.minReplicas = "1"
+	return c
+}
+
+type switchCase struct {
+	cluster    *fakeCluster
+	want       []string
+	wantStatus int
+	wantErr    string
+}
+
+func checkSwitches(t *testing.T, cases map[string]switchCase) {
+	for name, tt := range cases {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := tt.cluster
@@ -205,6 +238,32 @@ func TestSwitchPromotesOnlyWhenEveryReplicaHasEveryWrite(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestSwitchPromotesOnlyWhenEveryReplicaHasEveryWrite(t *testing.T) {
+	checkSwitches(t, map[string]switchCase{
+		"all are in sync":                      {cluster: &fakeCluster{}, want: switched("0s", "0s")},
+		"a replica catches up in the pause":    {cluster: &fakeCluster{catchUp: time.Second}, want: switched("0s", "1s")},
+		"a replica lags before the pause":      {cluster: &fakeCluster{inSyncAt: 8 * time.Second}, want: switched("8s", "8s")},
+		"a silent one is judged by its report": {cluster: &fakeCluster{isSilent: true, catchUp: time.Second}, want: switched("6s", "7s")},
+		"a replica never catches up": {
+			cluster: &fakeCluster{inSyncAt: time.Hour}, wantStatus: exit.Timeout, wantErr: "the replica at 10.0.0.3:6379 is not in sync",
+		},
+		"a replica stalls in the pause": {
+			cluster: &fakeCluster{catchUp: time.Hour}, want: slices.Concat(pauseAt("0s"), resumeAt("3.1s")),
+			wantStatus: exit.Failed, wantErr: "the primary has not moved: the replica at 10.0.0.3:6379 is not in sync",
+		},
+		"a ping follows the promotion": {cluster: &fakeCluster{lateBytes: pingSize}, want: switched("0s", "0s")},
+		"a write follows the promotion": {
+			cluster: &fakeCluster{lateBytes: 31}, want: switched("0s", "0s"),
+			wantStatus: exit.Failed, wantErr: "writes may have been lost: it lacks the last 31 bytes",
+		},
+		"an interrupted switch is completed": {cluster: killed(&fakeCluster{}), want: demoteAt("0s")},
+		"its pause has run out": {
+			cluster: killed(&fakeCluster{lateBytes: 31}), want: demoteAt("0s"),
+			wantStatus: exit.Failed, wantErr: "writes may have been lost",
+		},
+	})
 }
 
 func statusOf(err error) int {

@@ -154,18 +154,16 @@ func (r report) findPrimary(name string, sentinels []node) (node, error) {
 	if len(sentinels) == 0 {
 		return node{}, errNoPrimary
 	}
-	newestEpoch := 0
 	for _, s := range sentinels {
 		if s.view.Master.HasAnyFlag("failover_in_progress") {
 			return node{}, waitf("%s is replacing the primary", s.label)
 		}
-		newestEpoch = max(newestEpoch, s.view.Master.Number("config-epoch"))
 	}
 	var primary, confirmed node
 	var obstacle error
 	for _, s := range sentinels {
 		server := r.servers[s.view.Primary]
-		isNewest := s.view.Master.Number("config-epoch") == newestEpoch
+		isNewest := s.view.Master.Number("config-epoch") == newestEpoch(sentinels)
 		if err := checkNamedPrimary(s, server); err != nil {
 			if isNewest {
 				obstacle = cmp.Or(obstacle, err)
@@ -185,6 +183,14 @@ func (r report) findPrimary(name string, sentinels []node) (node, error) {
 		return node{}, obstacle
 	}
 	return primary, nil
+}
+
+// newestEpoch returns the number of the latest failover that sentinels know, or 0.
+func newestEpoch(sentinels []node) (epoch int) {
+	for _, s := range sentinels {
+		epoch = max(epoch, s.view.Master.Number("config-epoch"))
+	}
+	return epoch
 }
 
 // checkNamedPrimary returns a waitError unless server is the working primary that sentinel describes.

@@ -58,7 +58,7 @@ func planSetup(r report, want goal) plan {
 		return s.stop(err)
 	}
 	s.monitor(primary)
-	s.repairPings(r)
+	s.removeLeftSafeguards(r, primary)
 	if len(s.changes) > 0 {
 		return s.plan
 	}

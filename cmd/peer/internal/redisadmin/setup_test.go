@@ -149,7 +149,7 @@ func TestSetupPlan(t *testing.T) {
 		},
 		"a chosen sync delay": {runningSite("b"), func(s *site) { s.server["b"].config["repl-diskless-sync-delay"] = "10" }, done},
 		"a killed switch has suspended the pings": {
-			runningSite("b"), func(s *site) { s.server["a"].config[pingPeriod] = "1717000010" }, []string{"redis-a: restore repl-ping-replica-period"},
+			runningSite("b"), func(s *site) { s.server["a"].config[pingPeriod] = "1717000010" }, []string{"redis-a: restore its settings"},
 		},
 		"a chosen period for pings": {runningSite("b"), func(s *site) { s.server["a"].config[pingPeriod] = "2000000000" }, done},
 		"a cluster has shrunk": {

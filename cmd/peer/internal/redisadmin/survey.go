@@ -34,11 +34,22 @@ type scope struct {
 
 // survey asks the Sentinels in the URL, and then the servers.
 func (a *Admin) survey(ctx context.Context, sc scope) report {
-	r := report{hosts: make([]host, len(a.opt.Addrs))}
+	r := report{hosts: a.askSentinels(ctx, sc)}
+	addrs := sc.servers(r)
+	for _, s := range r.monitoring() {
+		addrs = append(addrs, s.view.Primary)
+	}
+	r.servers = a.askServers(ctx, sc, addrs)
+	return r
+}
+
+// askSentinels asks the Sentinels in the URL at the same time.
+func (a *Admin) askSentinels(ctx context.Context, sc scope) []host {
+	hosts := make([]host, len(a.opt.Addrs))
 	var wg sync.WaitGroup
 	for i, addr := range a.opt.Addrs {
 		wg.Go(func() {
-			h := &r.hosts[i]
+			h := &hosts[i]
 			h.name = hostOf(addr)
 			h.ips, _ = a.locate(ctx, h.name)
 			h.sentinel = a.ask(ctx, sc, endpoint{addr: addr, isSentinel: true, password: a.want.sentinelPassword})
@@ -46,12 +57,7 @@ func (a *Admin) survey(ctx context.Context, sc scope) report {
 		})
 	}
 	wg.Wait()
-	addrs := sc.servers(r)
-	for _, s := range r.monitoring() {
-		addrs = append(addrs, s.view.Primary)
-	}
-	r.servers = a.askServers(ctx, sc, addrs)
-	return r
+	return hosts
 }
 
 // askServers asks the servers at addrs at the same time.
@@ -80,6 +86,17 @@ func (a *Admin) locate(ctx context.Context, name string) (ips []string, isLocal 
 		isLocal = isLocal || ip.IsLoopback() || slices.Contains(a.cfg.LocalIPs, ip)
 	}
 	return ips, isLocal
+}
+
+// IsOneOfSeveralHosts reports whether the URL lists both this host and another.
+func (a *Admin) IsOneOfSeveralHosts(ctx context.Context) bool {
+	local := 0
+	for _, addr := range a.opt.Addrs {
+		if _, isLocal := a.locate(ctx, hostOf(addr)); isLocal {
+			local++
+		}
+	}
+	return local > 0 && local < len(a.opt.Addrs)
 }
 
 // ask returns what the server or Sentinel at e says about itself.

@@ -63,7 +63,7 @@ func inspectForSwitch(ctx context.Context, rdb *redis.Client, n *node) error {
 		n.info, _ = readInfo(ctx, rdb)                                                     // it only shows TILT, so a user without that right can still switch
 		return nil
 	}
-	n.config = rdb.ConfigGet(ctx, pingPeriod).Val() // a switch also works without that right
+	n.config = rdb.ConfigGet(ctx, replicationSettings).Val() // a switch also works without that right
 	if !n.isLocal || !n.isPrimary() {
 		return nil
 	}
@@ -171,7 +171,7 @@ func (p *plan) startSwitch(r report, primary node) error {
 	}
 	p.changes = append(p.changes, Change{
 		Server: primary.label, Summary: "hand over to a replica", isSwitch: true,
-		apply: func(ctx context.Context, a *Admin) ([]string, error) { return a.handOver(ctx, primary, sentinel) },
+		apply: func(ctx context.Context, a *Admin) ([]string, error) { return a.handOver(ctx, primary, sentinels) },
 	})
 	return nil
 }
@@ -182,10 +182,7 @@ const failoverInterval = 10 * time.Second
 // checkLastFailover returns a waitError until the last failover is failoverInterval old. sentinels all name
 // the current primary.
 func checkLastFailover(sentinels []node) error {
-	epoch := 0
-	for _, s := range sentinels {
-		epoch = max(epoch, s.view.Master.Number("config-epoch"))
-	}
+	epoch := newestEpoch(sentinels)
 	if epoch == 0 { // there has been none
 		return nil
 	}
@@ -233,6 +230,6 @@ func (p *plan) finishSwitch(r report, primary node, hasSwitched bool) error {
 			return waitf("%s is connecting to the new primary at %s; if this lasts, check its log and its `masterauth`", server.label, primary.addr)
 		}
 	}
-	p.repairPings(r)
+	p.removeLeftSafeguards(r, primary)
 	return nil
 }

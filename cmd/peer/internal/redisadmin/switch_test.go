@@ -1,6 +1,9 @@
 package redisadmin
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestSwitchPlan(t *testing.T) {
 	done := []string{"done: 10.0.0.1:6379"}
@@ -108,6 +111,13 @@ func TestSwitchPlan(t *testing.T) {
 		"an interrupted switch is completed": {
 			runningSite("b"), func(s *site) { s.server["b"].info["role"] = "master" }, []string{"redis-b: follow the new primary at 10.0.0.1:6379"},
 		},
+		"a killed switch has left its safeguards": {
+			runningSite("b"), func(s *site) { s.server["c"].config[pingPeriod] = "1718000010" }, []string{"redis-c: restore its settings"},
+		},
+		"a replaced primary on another host still needs them": {runningSite("b"), func(s *site) {
+			s.server["c"].config[pingPeriod] = "1718000010"
+			s.server["c"].info["role"] = "master"
+		}, done},
 		"a wrong name": {freshSite("a"), nil, []string{"exit 77: no Sentinel monitors mymaster"}},
 	})
 }
@@ -123,5 +133,19 @@ func TestSwitchRecognizesThePrimaryOnLoopback(t *testing.T) {
 	r.servers["127.0.0.1:6379"] = local
 	if got, want := describe(planSwitch(r, s.want, false)), "redis on loopback: hand over to a replica"; got != want {
 		t.Errorf("the plan is %q, want %q", got, want)
+	}
+}
+
+func TestOnlyAListedHostAmongOthersNeedsTheSwitch(t *testing.T) {
+	for addrs, want := range map[string]bool{
+		"10.0.0.1:26379 10.0.0.2:26379":   true,
+		"10.0.0.2:26379 10.0.0.3:26379":   false,
+		"127.0.0.1:26379 127.0.0.1:26380": false,
+	} {
+		admin := new(fakeNetwork).admin()
+		admin.opt.Addrs = strings.Fields(addrs)
+		if got := admin.IsOneOfSeveralHosts(t.Context()); got != want {
+			t.Errorf("IsOneOfSeveralHosts with %s = %v, want %v", addrs, got, want)
+		}
 	}
 }

@@ -10,13 +10,10 @@ import (
 	"time"
 )
 
-func TestSwitchTransfersTheTermLastAndRestoresThePings(t *testing.T) {
-	begin := []string{"0s export peer:term", "0s CONFIG SET repl-ping-replica-period 1717000010", "0s CLIENT PAUSE 30000 WRITE"}
-	demotion := []string{
-		"0s REPLICAOF 10.0.0.2 6379", "0s CLIENT KILL TYPE normal", "0s CLIENT KILL TYPE pubsub",
-		"0s CLIENT UNPAUSE", "0s CONFIG SET repl-ping-replica-period 10", "0s CONFIG rewrite",
-	}
-	switched := slices.Concat(begin, []string{"0s SENTINEL FAILOVER main"}, demotion)
+func TestSwitchTransfersTheTermLast(t *testing.T) {
+	export := logAt("0s", "export peer:term")
+	untransferred := switched("0s", "0s")
+	switched := slices.Concat(export, untransferred)
 	importedAt := func(at string) []string { return append(slices.Clone(switched), at+" import 3 new 0 60000") }
 	for name, tt := range map[string]struct {
 		cluster     *fakeCluster
@@ -30,17 +27,11 @@ func TestSwitchTransfersTheTermLastAndRestoresThePings(t *testing.T) {
 		"Ctrl-C during the wait": {cluster: &fakeCluster{lead: 10 * time.Millisecond}, interruptAt: time.Second, want: switched, wantWarning: "interrupted"},
 		"a write was lost":       {cluster: &fakeCluster{lateBytes: 31}, want: switched},
 		"the switch is aborted": {
-			cluster: &fakeCluster{catchUp: time.Hour}, want: append(slices.Clone(begin), "3.1s CLIENT UNPAUSE", "3.1s CONFIG SET repl-ping-replica-period 10"),
+			cluster: &fakeCluster{catchUp: time.Hour}, want: slices.Concat(export, pauseAt("0s"), resumeAt("3.1s")),
 		},
-		"the user may not run scripts": {
-			cluster:     &fakeCluster{deniesScripts: true},
-			want:        slices.DeleteFunc(slices.Clone(switched[1:]), func(line string) bool { return strings.Contains(line, "CONFIG SET") }),
-			wantWarning: "NOPERM",
-		},
-		"a killed switch is completed": {cluster: &fakeCluster{isPromotedAlready: true, pingPeriod: "1717000010"}, want: demotion, wantWarning: "interrupted"},
-		"Sentinel has completed it": {
-			cluster: &fakeCluster{isPromotedAlready: true, demoted: true, pingPeriod: "1717000010"}, want: demotion[4:],
-		},
+		"the user may not run scripts": {cluster: &fakeCluster{deniesScripts: true}, want: untransferred, wantWarning: "NOPERM"},
+		"a killed switch is completed": {cluster: killed(&fakeCluster{}), want: demoteAt("0s"), wantWarning: "interrupted"},
+		"Sentinel has completed it":    {cluster: killed(&fakeCluster{demoted: true}), want: demoteAt("0s")[4:]},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
