@@ -85,6 +85,7 @@ const (
 	RedisJustStarted    = "redis_just_started"     // Redis has just started, so locks are paused (redis.quiet_after_start).
 	RedisLoading        = "redis_loading"          // Redis is still loading its data.
 	RedisNearlyFull     = "redis_nearly_full"      // Redis uses more than 80% of its maxmemory.
+	RedisNoSwitch       = "redis_no_switch"        // systemd would stop this host's Redis without moving the primary first.
 	RedisOther          = "redis_other"            // Redis returned an unexpected error.
 	RedisOutOfMemory    = "redis_out_of_memory"    // Redis has reached its maxmemory, and cannot grant locks.
 	RedisPassword       = "redis_password"         // The Redis password is wrong or missing.

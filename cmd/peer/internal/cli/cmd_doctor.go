@@ -119,11 +119,14 @@ func diagnose(inv *invocation, name string) ([]byte, api.Diagnosis, error) {
 	if err := json.Unmarshal(body, &d); err != nil {
 		return nil, d, fmt.Errorf("read the agent's response: %w", err)
 	}
-	finding, found := findingAfterRestart(inv, d)
-	if !found {
+	more := findingsOfRedisUnit(inv)
+	if finding, found := findingAfterRestart(inv, d); found {
+		more = append(more, finding)
+	}
+	if len(more) == 0 {
 		return body, d, nil
 	}
-	d.Findings = append(d.Findings, finding)
+	d.Findings = append(d.Findings, more...)
 	body, err = json.Marshal(d)
 	return append(body, '\n'), d, err
 }
@@ -164,6 +167,7 @@ func diagnoseHost(inv *invocation, unreachable *api.UnreachableError, name strin
 			About: []string{"unit"}, Code: warning.Unit, Text: problem, Fix: "change that, and run `systemctl restart peer`",
 		})
 	}
+	d.Findings = append(d.Findings, findingsOfRedisUnit(inv)...)
 	why, _ := unreachable.Explain()
 	fix := "fix the problems below, if any, and start the agent: `systemctl start peer`, or `peer agent`"
 	if errors.Is(unreachable, os.ErrDeadlineExceeded) {

@@ -59,7 +59,8 @@ func (w *drainWaiter) leaveRedis() error {
 }
 
 func (w *drainWaiter) redisAdmin() (*redisadmin.Admin, error) {
-	cfg, err := redisAdminConfig(w.inv)
+	cfg, warnings, err := redisAdminConfig(w.inv)
+	w.inv.Warn(warnings)
 	if err != nil {
 		return nil, err
 	}

@@ -91,8 +91,9 @@ func redisSwitchCommand() *cmdline.Command {
 		Description: `
 Makes sure that this host does not run the primary. If it does, the command waits until the
 replicas have caught up, and pauses all writes for a second or two while Sentinel promotes
-one. It fails if the new primary lacks a write. It also spares new locks the pause that
-follows a failover, or warns why it could not.
+one. It also spares new locks the pause that follows a failover, or warns why it could not.
+If you kill the command, the replaced primary still refuses writes. Run it again to restore
+that server's settings.
 
 On any host, the command exits with status 75 if locks would stop without that host. With
 --until-safe, it first waits until they would not, and changes nothing if --wait runs out.
@@ -165,7 +166,8 @@ func runRedisAdmin(inv *invocation, nextStep string, run func(context.Context, *
 	if inv.Duration("wait") < 0 {
 		return exit.Usagef("--wait cannot be negative")
 	}
-	cfg, err := redisAdminConfig(inv)
+	cfg, warnings, err := redisAdminConfig(inv)
+	inv.Warn(warnings)
 	if err != nil {
 		return err
 	}
@@ -228,30 +230,30 @@ func redisAdminContext(parent context.Context) (ctx context.Context, stop func()
 	}
 }
 
-func redisAdminConfig(inv *invocation) (redisadmin.Config, error) {
+func redisAdminConfig(inv *invocation) (cfg redisadmin.Config, warnings []string, err error) {
 	settings, err := agent.ReadConfigFor(inv.locator.Sources(), "redis")
-	inv.Warn(settings.Warnings("redis"))
+	warnings = settings.Warnings("redis")
 	r := settings.Redis
 	if err == nil && r.URL == "" {
 		err = errors.New("redis.url is not set: see step 3 of `peer help start`")
 	}
 	if err != nil {
-		return redisadmin.Config{}, exit.WithCode(exit.Config, err)
+		return cfg, warnings, exit.WithCode(exit.Config, err)
 	}
 	paths := redisconn.Paths{Password: r.PasswordFile, SentinelPassword: r.SentinelPasswordFile, CA: r.TLS.CAFile, Cert: r.TLS.CertFile, Key: r.TLS.KeyFile}
-	cfg := redisadmin.Config{
+	cfg = redisadmin.Config{
 		Settings: redisconn.Settings{URL: r.URL, Username: r.Username, ServerName: r.TLS.ServerName, Files: &redisconn.Files{Paths: paths}},
 		Locks:    r.Client(),
 		Lookup:   net.DefaultResolver.LookupNetIP, Dial: new(net.Dialer).DialContext,
 	}
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		return cfg, fmt.Errorf("list this host's addresses: %w", err)
+		return cfg, warnings, fmt.Errorf("list this host's addresses: %w", err)
 	}
 	for _, addr := range addrs {
 		if prefix, err := netip.ParsePrefix(addr.String()); err == nil {
 			cfg.LocalIPs = append(cfg.LocalIPs, prefix.Addr())
 		}
 	}
-	return cfg, nil
+	return cfg, warnings, nil
 }

@@ -39,18 +39,26 @@ type properties map[string]string
 // loadProperties returns the properties of peer.service, or nil unless the unit is enabled or has
 // been started.
 func loadProperties(ctx context.Context) properties {
-	if _, err := os.Stat("/run/systemd/system"); err != nil { // the test of sd_booted(3)
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
-	defer cancel()
-	out, err := exec.CommandContext(ctx, "systemctl", "show", "peer.service").Output()
-	p := parseProperties(string(out))
+	p := parseProperties(show(ctx, "peer.service"))
 	unused := p["UnitFileState"] != "enabled" && p["ActiveState"] == "inactive"
-	if err != nil || p["LoadState"] != "loaded" || unused {
+	if p["LoadState"] != "loaded" || unused {
 		return nil
 	}
 	return p
+}
+
+// show returns the output of `systemctl show`, or "" if that fails or systemd is not running.
+func show(ctx context.Context, args ...string) string {
+	if _, err := os.Stat("/run/systemd/system"); err != nil { // the test of sd_booted(3)
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, systemctlTimeout)
+	defer cancel()
+	out, err := exec.CommandContext(ctx, "systemctl", append([]string{"show"}, args...)...).Output()
+	if err != nil {
+		return ""
+	}
+	return string(out)
 }
 
 func parseProperties(text string) properties {

@@ -10,3 +10,6 @@ import (
 
 // Problems returns nothing: this system has no systemd.
 func Problems(context.Context, agent.Effective, bool) []string { return nil }
+
+// RedisWithoutSwitch returns "": this system has no systemd.
+func RedisWithoutSwitch(context.Context) string { return "" }
