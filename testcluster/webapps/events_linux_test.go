@@ -51,7 +51,8 @@ func events() []event {
 			event{name: "a restart of the agent", inject: restartAgent, service: svc},
 		)
 	}
-	return append(all, event{name: "a restart of Redis", inject: restartRedis, service: services[0]})
+	// The restart pauses new locks for longer than the job's period.
+	return append(all, event{name: "a restart of Redis", inject: restartRedis, service: services[0], maySkipJob: true})
 }
 
 // TestWebExampleKeepsServingDuringFaults prints the table of events and failed requests. All timings are the defaults.

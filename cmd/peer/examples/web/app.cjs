@@ -8,7 +8,7 @@ const express = require("express");
 
 const PORT = 8002;
 const PERIOD = 10_000; // milliseconds between runs of the job
-const JOB_WAIT = 3000; // outlasts a restart of Redis
+const JOB_WAIT = 3000; // outlasts a restart of the agent
 const JOB_AT_LEAST = 6000; // more than JOB_WAIT plus the clock difference, and less than PERIOD minus JOB_WAIT
 const HUNG_AFTER = 60_000; // milliseconds without progress, after which a job or leader loses its lock
 const STOP_DEADLINE = 25_000; // outlasts the slowest request, and fits into kill_timeout in pm2.json

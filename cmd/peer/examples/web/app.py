@@ -15,7 +15,7 @@ from peerhq import AsyncAgent, AsyncLock, LockTimeout, PeerError
 
 PORT = 8001
 PERIOD = 10  # seconds between runs of the job
-JOB_WAIT = 3  # outlasts a restart of Redis
+JOB_WAIT = 3  # outlasts a restart of the agent
 JOB_AT_LEAST = 6  # more than JOB_WAIT plus the clock difference, and less than PERIOD minus JOB_WAIT
 HUNG_AFTER = 60  # seconds without progress, after which a job or leader loses its lock
 DATA = Path("data")  # stands in for your database
