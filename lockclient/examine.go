@@ -137,7 +137,7 @@ func nearlyFull(facts map[string]string) bool {
 // token. Use it to check whether two clients share a keyspace: call Mark on one, then Marked on the
 // other. They do if Marked returns this token or a later one.
 func (c *Client) Mark(ctx context.Context) (fence uint64, err error) {
-	r, err := c.newRequest(testLock, false, []Option{WithTTL(testLockTTL)})
+	r, err := c.newRequest(testLock, false, []Option{WithTTL(testLockTTL), advisory})
 	if err != nil {
 		return 0, err
 	}
@@ -156,6 +156,9 @@ func (c *Client) Mark(ctx context.Context) (fence uint64, err error) {
 	return a.Fence, err
 }
 
+// advisory marks the requests for testLock, which guards no work.
+var advisory = Private(private.LockOptions{Advisory: true}).Option()
+
 // Marked returns the fencing token of the last Mark by any client, or 0 if Redis knows of none.
 func (c *Client) Marked(ctx context.Context) (fence uint64, err error) {
 	info, err := c.Inspect(ctx, testLock)
@@ -172,7 +175,6 @@ func (c *Client) checkHandover(ctx context.Context) error {
 		ttl = min(ttl, time.Until(deadline))
 	}
 	withTTL := WithTTL(max(ttl, testLockTTL))
-	advisory := Private(private.LockOptions{Advisory: true}).Option()
 	first, err := c.Acquire(ctx, testLock, withTTL, advisory)
 	if err != nil {
 		return err
