@@ -71,6 +71,11 @@ func TestLocksAppearInStatusEventsAndMetrics(t *testing.T) {
 	if err := <-waits; err != nil {
 		t.Errorf("the waiter's acquire after ForceRelease = %v, want nil", err)
 	}
+	// The agent gives a lease up a moment before Redis does, and would resume it in between.
+	testenv.Eventually(t, "the short lease expires in Redis", func() bool {
+		_, err := c.Lock(ctx, "short")
+		return err != nil
+	})
 	if err := c.Release(ctx, short); err == nil {
 		t.Error("Release of the short lease succeeded, want it lost")
 	}
