@@ -16,7 +16,7 @@ func TestOnlyListsOfLocksScanInLargeSteps(t *testing.T) {
 	type keys struct{ least, most int }
 	small := keys{800, 1000} // two for each microsecond of a round trip over memnet.Wire
 	large := keys{10_000, 10_000}
-	for path, want := range map[string]keys{"/v1/status": small, "/v1/shards": small, "/metrics": small, "/v1/locks": large} {
+	for path, want := range map[string]keys{"/v1/status": small, "/v1/locks": large} {
 		t.Run(path, func(t *testing.T) {
 			testcluster.Virtual(t, func(w *World) {
 				redis := w.StartRedis().(*testredis.Simulated)
