@@ -6,7 +6,7 @@
 // status code. The package knows nothing else about HTTP.
 //
 // A quick restart of Redis delays releases, renewals and requests that may wait, but does not fail
-// them (see package rideout). Releases also ride out a quick failover.
+// them (see private.RideOut). Releases also ride out a quick failover.
 package leases
 
 import (
