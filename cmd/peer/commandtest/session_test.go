@@ -84,6 +84,9 @@ func (s *session) start(host, command string) {
 	cmd := exec.Command("sh", "-c", line)
 	cmd.Dir = s.dir
 	cmd.Env = append(slices.Clone(s.env), "PEER_NAME="+host)
+	if host != "a" && strings.HasPrefix(command, "peer elect") { // a candidate takes its agent's name, and only a has one
+		cmd.Env = append(cmd.Env, "PEER_HTTP_ADDR=unix:///dev/null/agent")
+	}
 	s.screen[host] = openTerminal(s.t, cmd)
 	s.copied[host] = 0
 	s.last = host
