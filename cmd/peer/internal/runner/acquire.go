@@ -79,6 +79,9 @@ func (a *Attempt) requestUntilSettled(ctx context.Context) (locker.Hold, error) 
 			err = a.judgeRefusal(ctx, refusal, w.wasInterrupted(), refusals)
 			w.startOver()
 		}
+		if errors.Is(err, errOutcomeUnknown) {
+			pause, err = w.pauseInOutage(err)
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -44,6 +44,8 @@ const (
 // maxRequests bounds how often a job asks for a lock whose holder has gone without running the scheduled time.
 const maxRequests = 3
 
+var errOutcomeUnknown = errors.New("the outcome of that run is unknown")
+
 // judgeRefusal returns the result of the count'th refusal of the lock, or nil to ask again. A job's skip is a
 // success only if the work is done or under way.
 func (a *Attempt) judgeRefusal(ctx context.Context, refusal *lockclient.HeldError, wasInterrupted bool, count int) error {
@@ -61,11 +63,11 @@ func (a *Attempt) judgeRefusal(ctx context.Context, refusal *lockclient.HeldErro
 	case errors.As(err, new(*exit.Error)):
 		return err
 	case err != nil:
-		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: COMMAND did not run, because %s is taken, and the outcome of that run is unknown: %w",
-			a.spec.Out.Name, a.request.Name, lockinfo.TrimOperation(err)))
+		return exit.WithCode(exit.Unavailable, fmt.Errorf("%s: COMMAND did not run, because %s is taken, and %w: %w",
+			a.spec.Out.Name, a.request.Name, errOutcomeUnknown, lockinfo.TrimOperation(err)))
 	case r != nil || !a.spec.runsOncePerTime():
 		return refusal
-	case count == maxRequests:
+	case count >= maxRequests:
 		return a.skipError("%s keeps being taken by other commands", a.request.Name)
 	}
 	return nil
