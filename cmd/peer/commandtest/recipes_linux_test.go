@@ -285,6 +285,8 @@ func TestRecipeForCronRunsTheJobOnce(t *testing.T) {
 				time.Sleep(redisOutage)
 				f.redis.Restart()
 				putFile(t, f.dir, "back", "")
+				const jobTTL = 5 * time.Minute // for which the restart pauses the job's lock
+				f.within(jobTTL+time.Minute, time.Now(), "the job runs", func() bool { return len(f.starts(fleetHosts...)) > 0 })
 				var output strings.Builder
 				for _, job := range jobs {
 					if code := job.code(); code != 0 {
