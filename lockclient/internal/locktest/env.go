@@ -155,7 +155,10 @@ func ProgramClient(w Env, f *Firewall, opt redis.Options) *redis.Client {
 	opt.Dialer = cfg.Dial
 	opt.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 	rdb := redis.NewClient(&opt)
-	w.T.Cleanup(func() { rdb.Close() })
+	w.T.Cleanup(func() {
+		rdb.Close()
+		time.Sleep(10 * time.Millisecond) // go-redis does not wait for a dial that is under way, but a bubble must
+	})
 	return rdb
 }
 
