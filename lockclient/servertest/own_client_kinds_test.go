@@ -351,6 +351,7 @@ func TestCallerSuppliedClientsWaitForASlowReplica(t *testing.T) {
 			}
 			if lazy && strings.HasPrefix(kind.url, "redis+cluster:") {
 				want = "give the ClusterClient itself"
+				cfg.AllowTwoHolders = true // or the Cluster itself would be refused
 			}
 			c := locktest.Started(t, cfg)
 			wg.Go(func() {
