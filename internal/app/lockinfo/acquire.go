@@ -11,6 +11,9 @@ import (
 // WaitForever is a wait without a limit.
 const WaitForever time.Duration = -1
 
+// firstLockDelay is how long lockclient delays the first lock in a Redis, in case that has lost earlier ones.
+const firstLockDelay = 3 * time.Second
+
 // AcquireWithin waits for a lock for at most wait, or without a limit if wait is negative. timedOut
 // is the cause when that time is over.
 //
@@ -19,14 +22,14 @@ const WaitForever time.Duration = -1
 // Redis. The opposite order would not work: the cancelled wait might have acquired the lock in
 // Redis, and TryAcquire would then report it as held.
 //
-// The first lock that a Redis ever grants takes three seconds, which do not count towards wait. replyTimeout
-// must be at least half of that.
+// The first lock that a Redis ever grants takes firstLockDelay, which counts towards neither wait nor
+// replyTimeout.
 func AcquireWithin(
 	ctx context.Context, c *lockclient.Client, name string, wait, replyTimeout time.Duration, timedOut error, opts []lockclient.Option,
 ) (*lockclient.Lock, error) {
 	l, err := acquireWithin(ctx, c, name, wait, replyTimeout, timedOut, opts)
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); ok && u.Cause == lockclient.CauseStarted {
-		return acquireWithin(ctx, c, name, 0, replyTimeout, timedOut, opts)
+		return acquireWithin(ctx, c, name, 0, max(firstLockDelay, replyTimeout), timedOut, opts)
 	}
 	return l, err
 }
