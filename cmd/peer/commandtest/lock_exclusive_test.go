@@ -35,6 +35,15 @@ func TestFirstLockInANewRedisOutlastsAShortWait(t *testing.T) {
 	}
 }
 
+// The first term must leave the request enough time to hear that the replica is missing.
+func TestFirstLockInANewRedisNamesAMissingReplica(t *testing.T) {
+	slow.Full(t)
+	p := peerLock(t, testredis.StartUnused(t), "--wait", "0", "--wait-replicas", "1", "demo", "--", "true")
+	if code := p.run(); code != 69 || !strings.Contains(p.errOut.String(), "0 of 1 replicas") {
+		t.Errorf("status %d, stderr %q; want 69 and the count of replicas", code, p.errOut.String())
+	}
+}
+
 // The running agent allows two holders, as one of the last release does, and the settings on disk do not.
 func TestValidateAndDoctorForeseeRefusedLocks(t *testing.T) {
 	slow.Test(t)
