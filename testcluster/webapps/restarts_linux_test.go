@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/internal/testkit/testredis"
+	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
 )
 
@@ -85,10 +86,12 @@ func (o outage) affectsLookup(c call) bool {
 	return slices.Contains(o.agents, c.host) && c.overlaps(o.began, o.ended.Add(allowance))
 }
 
-// affectsLock reports whether Redis or the caller's own agent was down.
+// affectsLock reports whether Redis or the caller's own agent was down, or locks were paused after Redis's restart.
 func (o outage) affectsLock(c call) bool {
-	needed := o.redis || slices.Contains(o.agents, c.host)
-	return needed && c.overlaps(o.began, o.ended)
+	if o.redis {
+		return c.overlaps(o.began, o.ended.Add(lockclient.DefaultTTL))
+	}
+	return slices.Contains(o.agents, c.host) && c.overlaps(o.began, o.ended)
 }
 
 // restartUnderLoad performs the restart r while replacing some of the example's workers on an
