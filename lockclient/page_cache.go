@@ -24,7 +24,8 @@ func (p *pageCache) put(after string, names []string) {
 	if p.expiry != nil {
 		p.expiry.Stop()
 	}
-	p.after, p.names = after, names
+	p.after = after
+	p.names = names
 	p.expiry = time.AfterFunc(pageCacheAge, func() { p.take(after) })
 }
 

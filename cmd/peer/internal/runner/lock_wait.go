@@ -93,8 +93,10 @@ func (w *lockWait) nextRequest() locker.Request {
 // pauseAfter returns how long to pause before the request that follows the failure err, or else the error
 // that ends the wait.
 func (w *lockWait) pauseAfter(err error) (time.Duration, error) {
-	wasProbe, wasStopped := w.isProbing, w.wasStopped != nil && w.wasStopped()
-	w.isProbing, w.wasStopped = false, nil
+	wasProbe := w.isProbing
+	wasStopped := w.wasStopped != nil && w.wasStopped()
+	w.isProbing = false
+	w.wasStopped = nil
 	refusal, isHeld := errors.AsType[*lockclient.HeldError](err)
 	waits := w.request.Limit() != 0
 	switch {
