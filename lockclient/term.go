@@ -106,6 +106,9 @@ const (
 	termRetryInterval = 250 * time.Millisecond
 	// firstTermCheckDelay spares a short-lived process the check.
 	firstTermCheckDelay = 50 * time.Millisecond
+	// transferTime is how long a planned switch may need to pass the old term on, which ends the pause. A younger
+	// term is logged only at the next check.
+	transferTime = time.Second
 	// lagCheckInterval is how long a client with Config.OnForecast goes without a confirmed write. A
 	// replica that lags keeps reporting every second, so only a write reveals it.
 	lagCheckInterval = 10 * time.Second
@@ -220,8 +223,9 @@ func (w *termWatcher) run() {
 			continue
 		}
 		w.setState(term, err)
-		w.logPause(recorded, term)
-		if term.Began != 0 {
+		mayBeTransferred := term.Age < transferTime && term.Evicted == 0
+		if term.Began != 0 && !mayBeTransferred {
+			w.logPause(recorded, term)
 			recorded = term
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/internal/base/private"
@@ -59,6 +60,27 @@ func TestTransferredTermCausesNoPause(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestClientThatSeesTheSuccessorBeforeTheTransferLogsNoPause(t *testing.T) {
+	withPrimary(t, func(t *testing.T, w locktest.Env, p *fakePrimary) {
+		transfer := startTransfer(t, w)
+		p.change(func() { p.id++ })
+		var log strings.Builder
+		c := w.Client("b", majorityOf(3), func(cfg *lockclient.Config) { cfg.Logger = hclog.New(&hclog.LoggerOptions{Output: &log}) })
+		time.Sleep(300 * time.Millisecond)
+		if cause := causeOf(c.Stats().LastError); cause != lockclient.CauseNewPrimary {
+			t.Fatalf("before the transfer, the cause is %q, want a new primary", cause)
+		}
+		if done, err := transfer.Finish(t.Context(), w.Admin(), successorID, 0); !done || err != nil {
+			t.Fatalf("Finish = %v, %v, want true", done, err)
+		}
+		time.Sleep(5 * time.Second)
+		c.Close()
+		if log.Len() > 0 {
+			t.Errorf("the log is %q, want nothing", &log)
+		}
+	})
 }
 
 func TestTermIsNotTransferredToAServerThatHasChanged(t *testing.T) {
