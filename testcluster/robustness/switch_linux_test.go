@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strconv"
@@ -39,6 +40,11 @@ var switchFaults = []switchFault{
 	}},
 	{"SIGKILL", 600 * time.Millisecond, 0, func(_ *testing.T, _ *redishosts.Cluster, command *os.Process) func() {
 		_ = command.Kill() // it may have ended
+		return func() {}
+	}},
+	{"SIGKILL, also for the guard", 600 * time.Millisecond, 0, func(_ *testing.T, _ *redishosts.Cluster, command *os.Process) func() {
+		_ = exec.Command("pkill", "-KILL", "-P", strconv.Itoa(command.Pid)).Run() // they may have ended
+		_ = command.Kill()
 		return func() {}
 	}},
 	{"SIGSTOP", 600 * time.Millisecond, 60 * time.Second, func(_ *testing.T, _ *redishosts.Cluster, command *os.Process) func() {

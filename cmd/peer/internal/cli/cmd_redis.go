@@ -45,12 +45,14 @@ edit no files and install nothing. You can interrupt them, and run them again.`,
 	}
 }
 
+const defaultRedisWait = 5 * time.Minute
+
 const redisSynopsis = "[--dry-run] [--wait DURATION] [-o FORMAT] [--config FILE]"
 
 func redisFlags(more ...cmdline.Flag) []cmdline.Flag {
 	return append(more,
 		cmdline.Flag{Name: "dry-run", Kind: cmdline.Switch, Usage: "only say what would change"},
-		cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Default: 5 * time.Minute, Usage: "wait up to `DURATION` for the other hosts (default 5m)"},
+		cmdline.Flag{Name: "wait", Kind: cmdline.Duration, Default: defaultRedisWait, Usage: "wait up to `DURATION` for the other hosts (default 5m)"},
 		outputFlag(), configFlag(),
 	)
 }
@@ -92,8 +94,8 @@ func redisSwitchCommand() *cmdline.Command {
 Makes sure that this host does not run the primary. If it does, the command waits until the
 replicas have caught up, and pauses all writes for a second or two while Sentinel promotes
 one. It also spares new locks the pause that follows a failover, or warns why it could not.
-If you kill the command, the replaced primary still refuses writes. Run it again to restore
-that server's settings.
+If you kill the command in the pause, a background process ends the switch without losing
+a write.
 
 On any host, the command exits with status 75 if locks would stop without that host. With
 --until-safe, it first waits until they would not, and changes nothing if --wait runs out.
@@ -241,19 +243,25 @@ func redisAdminConfig(inv *invocation) (cfg redisadmin.Config, warnings []string
 		return cfg, warnings, exit.WithCode(exit.Config, err)
 	}
 	paths := redisconn.Paths{Password: r.PasswordFile, SentinelPassword: r.SentinelPasswordFile, CA: r.TLS.CAFile, Cert: r.TLS.CertFile, Key: r.TLS.KeyFile}
-	cfg = redisadmin.Config{
-		Settings: redisconn.Settings{URL: r.URL, Username: r.Username, ServerName: r.TLS.ServerName, Files: &redisconn.Files{Paths: paths}},
-		Locks:    r.Client(),
-		Lookup:   net.DefaultResolver.LookupNetIP, Dial: new(net.Dialer).DialContext,
+	cfg, err = redisAdminOnThisHost(redisconn.Settings{URL: r.URL, Username: r.Username, ServerName: r.TLS.ServerName, Files: &redisconn.Files{Paths: paths}})
+	cfg.Locks = r.Client()
+	return cfg, warnings, err
+}
+
+// redisAdminOnThisHost returns a configuration that uses this host's network and processes.
+func redisAdminOnThisHost(settings redisconn.Settings) (redisadmin.Config, error) {
+	cfg := redisadmin.Config{
+		Settings: settings, Lookup: net.DefaultResolver.LookupNetIP, Dial: new(net.Dialer).DialContext,
+		StartGuard: func() (func(), error) { return startRedisGuard(settings) },
 	}
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		return cfg, warnings, fmt.Errorf("list this host's addresses: %w", err)
+		return cfg, fmt.Errorf("list this host's addresses: %w", err)
 	}
 	for _, addr := range addrs {
 		if prefix, err := netip.ParsePrefix(addr.String()); err == nil {
 			cfg.LocalIPs = append(cfg.LocalIPs, prefix.Addr())
 		}
 	}
-	return cfg, warnings, nil
+	return cfg, nil
 }

@@ -23,6 +23,9 @@ func Main() {
 	guard.ReapOrphans()
 	// peer reports Redis errors itself. An extra log line from go-redis would make cron send mail.
 	logging.Disable()
+	if os.Args[0] == redisGuardName {
+		os.Exit(redisGuardMain())
+	}
 	p := cmdline.Process{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Environ: os.Environ()}
 	os.Exit(Run(context.Background(), p, os.Args[1:]))
 }

@@ -7,6 +7,8 @@ import (
 	"errors"
 	"os"
 	"syscall"
+
+	"github.com/peerhq/peer/cmd/peer/internal/self"
 )
 
 // A job is a running command: its process ID, and the process group in which it was started. If pid
@@ -53,9 +55,9 @@ func startJob(cmd runOrder, attr *syscall.SysProcAttr, announce func(group int))
 	if !attr.Foreground {
 		// A group needs a process to create it. This placeholder is stopped at once, and killed
 		// when the command has joined its group.
-		self, err := executable()
+		program, err := self.Path()
 		if err == nil {
-			attr.Pgid, err = syscall.ForkExec(self, []string{Name}, &syscall.ProcAttr{Sys: commandAttr()})
+			attr.Pgid, err = syscall.ForkExec(program, []string{Name}, &syscall.ProcAttr{Sys: commandAttr()})
 		}
 		if err != nil {
 			return job{}, err

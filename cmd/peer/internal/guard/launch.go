@@ -13,6 +13,8 @@ import (
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/peerhq/peer/cmd/peer/internal/self"
 )
 
 // pipesVar is the environment variable with the guard's descriptors. The command does not
@@ -42,7 +44,7 @@ const singleCPUEnv = "GOMAXPROCS=1"
 // The guard has its own process group, so that a signal that kills the holder's group does not kill
 // the guard before it has stopped the command.
 func launch(cfg Config, orders, reports *os.File) (int, error) {
-	self, err := executable()
+	program, err := self.Path()
 	if err != nil {
 		return 0, fmt.Errorf("find own executable: %w", err)
 	}
@@ -78,7 +80,7 @@ func launch(cfg Config, orders, reports *os.File) (int, error) {
 	}
 	// This uses syscall instead of os, because an os.File would change the blocking mode of
 	// descriptors that other processes share.
-	pid, _, err := syscall.StartProcess(self, []string{Name, cfg.Title}, &syscall.ProcAttr{
+	pid, _, err := syscall.StartProcess(program, []string{Name, cfg.Title}, &syscall.ProcAttr{
 		Env:   slices.Concat([]string{singleCPUEnv}, cfg.Env, []string{pipesVar + "=" + strings.Join(nums, ",")}),
 		Files: files,
 		Sys:   &syscall.SysProcAttr{Setpgid: true},

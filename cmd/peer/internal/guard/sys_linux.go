@@ -25,15 +25,6 @@ const (
 	denialDelay = 0
 )
 
-// executable returns the path of this program, also if its file was replaced or removed.
-func executable() (string, error) {
-	const self = "/proc/self/exe"
-	if _, err := os.Lstat(self); err != nil {
-		return "", fmt.Errorf("%w: mount /proc", err)
-	}
-	return self, nil
-}
-
 // clock returns the time since boot in nanoseconds, including suspensions.
 func clock() int64 {
 	var ts unix.Timespec

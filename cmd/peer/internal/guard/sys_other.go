@@ -3,7 +3,6 @@
 package guard
 
 import (
-	"os"
 	"syscall"
 	"time"
 
@@ -19,8 +18,6 @@ const (
 	// to reap them before it blames a process of another user.
 	denialDelay = time.Second
 )
-
-func executable() (string, error) { return os.Executable() }
 
 // clock returns the machine's monotonic clock in nanoseconds.
 func clock() int64 {

@@ -93,6 +93,13 @@ func (a *Admin) handOver(ctx context.Context, primary node, sentinels []node) (w
 
 // replacePrimary returns the address of the new primary, once the old one follows it.
 func (h *handover) replacePrimary(ctx context.Context) (addr string, warnings []string, err error) {
+	if h.cfg.StartGuard != nil {
+		if dismiss, err := h.cfg.StartGuard(); err != nil {
+			warnings = append(warnings, fmt.Sprintf("failed to start a guard (%v), so a switch that is killed must be run again", err))
+		} else {
+			defer dismiss()
+		}
+	}
 	h.cfg.OnWait("writes are paused while " + h.sentinel.label + " promotes a replica")
 	if err := addSafeguards(ctx, h.server); err != nil {
 		warnings = append(warnings, fmt.Sprintf("%s cannot use %s (%v), so a switch that is killed can lose writes", h.primary.label, minReplicas, err))

@@ -34,6 +34,8 @@ type Config struct {
 	LocalIPs []netip.Addr // the addresses of this host
 	Lookup   func(ctx context.Context, network, host string) ([]netip.Addr, error)
 	Dial     func(ctx context.Context, network, addr string) (net.Conn, error)
+	// StartGuard, if it is set, starts a process that calls Recover if this one ends without calling dismiss.
+	StartGuard func() (dismiss func(), err error)
 
 	OnChange func(Change)        // called after each change, or for each one that a dry run would make
 	OnWait   func(reason string) // called whenever the command begins to wait for something else

@@ -21,9 +21,9 @@ import (
 // promotion puts the other servers ahead of the successor, so that they need a full sync, and the term cannot be
 // transferred. Meanwhile, Sentinel's messages keep the replicas' connections alive.
 //
-// A switch removes both safeguards before it saves the server's settings. If it is killed, they stay, and Sentinel
-// saves them when it demotes the server. So the ping period records what any later run must undo: it is the
-// operator's period plus a mark.
+// A switch removes both safeguards before it saves the server's settings. If it is killed, its guard does; see
+// Recover. If both are killed, the safeguards stay, and Sentinel saves them when it demotes the server. So the ping
+// period records what any other process must undo: it is the operator's period plus a mark.
 const (
 	pingPeriod  = "repl-ping-replica-period"
 	minReplicas = "min-replicas-to-write"
