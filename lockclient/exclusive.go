@@ -36,9 +36,13 @@ func (c *Client) detectMiniredis(err error) bool {
 // refusal returns why this client may not ask for a new lock, or nil.
 func (c *Client) refusal() error {
 	if c.store.IsCluster() && !c.cfg.AllowTwoHolders {
+		fix := backend.ClusterFix()
+		if c.cfg.Redis != nil {
+			fix += "; with Sentinel, RouteByLatency and RouteRandomly make Config.Redis a ClusterClient, so turn them off"
+		}
 		return asUnavailable(&backend.Error{
 			Addr: c.store.Addr, Cause: backend.CauseCommand, Action: backend.Final,
-			Err: errors.New(backend.ClusterRisk), Fix: backend.ClusterFix(),
+			Err: errors.New(backend.ClusterRisk), Fix: fix,
 		}, "")
 	}
 	if c.cfg.Veto == nil || c.cfg.AllowTwoHolders {

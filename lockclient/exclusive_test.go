@@ -3,6 +3,7 @@ package lockclient_test
 import (
 	"context"
 	"errors"
+	"net"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -271,6 +272,17 @@ func TestClusterStartsButRefusesLocks(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestRefusalOfASentinelClientNamesTheOptionThatMakesItACluster(t *testing.T) {
+	noServer := func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }
+	rdb := redis.NewUniversalClient(&redis.UniversalOptions{MasterName: "main", RouteByLatency: true, Dialer: noServer})
+	defer rdb.Close()
+	c := locktest.Must[*lockclient.Client](t)(lockclient.Start(lockclient.Config{Redis: rdb}))
+	defer c.Close()
+	if _, err := c.Acquire(t.Context(), "demo"); causeOf(err) != lockclient.CauseCommand || !strings.Contains(err.Error(), "RouteByLatency") {
+		t.Errorf("Acquire = %v, want CauseCommand and the name of the option", err)
+	}
 }
 
 func TestVetoRefusesOnlyNewLocks(t *testing.T) {
