@@ -133,7 +133,7 @@ func NewClient(addr string, opts ...Option) (*Client, error) {
 		token:   &token{text: o.token, file: o.file},
 		spare:   o.spare,
 		timeout: o.timeout,
-		outage:  &outageTracker{addr: a, programStart: programStart},
+		outage:  &outageTracker{addr: a},
 		private: new(privatePool),
 		http: &http.Client{
 			// Following a redirect could send the token to another server.

@@ -9,14 +9,11 @@ import (
 	"github.com/peerhq/peer/internal/base/restart"
 )
 
-var programStart = time.Now()
-
 // An outageTracker tells a restart of the agent, which is worth waiting for, from a longer outage,
 // in which calls must fail at once so that they do not pile up.
 type outageTracker struct {
-	addr         address
-	programStart time.Time
-	logBootWait  sync.Once
+	addr        address
+	logBootWait sync.Once
 
 	mu        sync.Mutex
 	reached   bool
@@ -53,7 +50,7 @@ func (o *outageTracker) recordFailure(askedToWait bool) bool {
 func (o *outageTracker) mayBeBoot() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	age := time.Since(o.programStart) // negative under testing/synctest
+	age := time.Since(restart.ProgramStart) // negative under testing/synctest
 	return !o.reached && age.Abs() < restart.BootWindow
 }
 

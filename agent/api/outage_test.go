@@ -86,7 +86,7 @@ func TestLockWaitsForTheAgentToStartOnlyInTheFirstMinute(t *testing.T) {
 		"an agent that has stopped":   {reached: true, want: restart.AgentWindow},
 	} {
 		withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
-			c.SetProgramStart(time.Now().Add(-tc.age))
+			time.Sleep(time.Until(restart.ProgramStart.Add(tc.age))) // the bubble's clock starts in 2000
 			ctx := t.Context()
 			if tc.deadline > 0 {
 				var cancel context.CancelFunc

@@ -28,3 +28,6 @@ const (
 
 // Pause is the time between two attempts to reach a restarting agent.
 const Pause = 100 * time.Millisecond
+
+// ProgramStart is when this program started, which is where BootWindow begins.
+var ProgramStart = time.Now()
