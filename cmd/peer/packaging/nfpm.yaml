@@ -28,6 +28,7 @@ contents:
   - {src: cmd/peer/packaging/completion/_peer, dst: /usr/share/zsh/vendor-completions/_peer, packager: deb}
   - {src: cmd/peer/packaging/completion/_peer, dst: /usr/share/zsh/site-functions/_peer, packager: rpm}
   - {src: dist/build/man, dst: /usr/share/man, type: tree}
+  - {src: dist/build/examples, dst: /usr/share/doc/peer/examples, type: tree}
   - {src: CHANGELOG.md, dst: /usr/share/doc/peer/CHANGELOG.md}
   - {src: dist/build/licenses.txt, dst: /usr/share/doc/peer/copyright}
 scripts:
