@@ -151,8 +151,11 @@ func TestMajorityDistrustsTheHeartbeatAfterAPromotion(t *testing.T) {
 	client := a.localClient(connections[0], outlastingTTL)
 	a.skipPause()
 	wantCause(t, "a free lock before the backups", takeAndRelease(t, client), granted)
+	// A check of the term between the two backups would rightly find each of them harmless.
+	a.server.Do("CLIENT", "PAUSE", time.Minute.Milliseconds(), "WRITE")
 	backUp(t, a.server)
 	backUp(t, a.server)
+	a.server.Do("CLIENT", "UNPAUSE")
 	wantCause(t, "a free lock after two backups", takeAndRelease(t, client), lockclient.CauseNewPrimary)
 	for _, command := range []string{"SLAVEOF", "REPLICAOF"} {
 		a.skipPause()
