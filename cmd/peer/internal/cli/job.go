@@ -64,7 +64,7 @@ func newJob(inv *invocation) *runner.Spec {
 }
 
 func connectWaitFlag() cmdline.Flag {
-	return cmdline.Flag{Name: "connect-wait", Kind: cmdline.Duration, Usage: "keep trying for `DURATION` while the agent or Redis is unavailable; the first attempt on a silent Redis can take longer"}
+	return cmdline.Flag{Name: "connect-wait", Kind: cmdline.Duration, Usage: "keep trying for `DURATION` while the agent or Redis is unavailable"}
 }
 
 // newLockJob returns the validated job of `peer lock` or `peer elect`. It also checks that COMMAND

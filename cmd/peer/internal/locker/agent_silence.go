@@ -5,7 +5,6 @@ package locker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -21,7 +20,6 @@ const waitingEventInterval = 15 * time.Second
 type silenceWatch struct {
 	locker   agentLocker
 	observer Observer
-	limit    time.Duration // Request.SilentAgentLimit
 
 	mu        sync.Mutex // also keeps the calls of observer apart
 	lastEvent time.Time  // zero before the first
@@ -35,27 +33,18 @@ func (w *silenceWatch) heard(handle func()) {
 	handle()
 }
 
-// run watches until ctx ends, and then returns nil. It returns an error if the agent has not responded to the
-// request at all within the limit. A request that has been answered keeps waiting, as in any other outage.
-func (w *silenceWatch) run(ctx context.Context) error {
-	began := time.Now()
+// run tells the observer whenever the agent falls silent, until ctx ends.
+func (w *silenceWatch) run(ctx context.Context) {
 	isReported := false
 	for retry.Sleep(ctx, agentReplyTimeout) {
 		addr, isSilent := w.probe(ctx)
-		waited := time.Since(began)
-		isOverLimit := w.limit > 0 && waited >= w.limit
-		w.mu.Lock()
-		givesUp := isSilent && isOverLimit && w.lastEvent.IsZero()
-		if isSilent && !isReported && !givesUp {
+		if isSilent && !isReported {
+			w.mu.Lock()
 			w.observer.AgentEnded(addr, ErrAgentSilent)
-		}
-		w.mu.Unlock()
-		if givesUp {
-			return &NoAgentError{Addr: addr, Err: fmt.Errorf("%w for %v", ErrAgentSilent, waited.Round(time.Second))}
+			w.mu.Unlock()
 		}
 		isReported = isSilent
 	}
-	return nil
 }
 
 func (w *silenceWatch) isEventOverdue() bool {

@@ -28,9 +28,6 @@ type Request struct {
 	Shared      bool   // the lock allows any number of holders
 	Command     string // shown as the holder of the lock
 	Node        string // the member's name, shown in the lock's queue; empty for the default
-
-	// SilentAgentLimit is how long to wait for an agent that has hung before it responded; 0 for no limit.
-	SilentAgentLimit time.Duration
 }
 
 // Limit returns how long r waits for the lock. It is negative if there is no limit.

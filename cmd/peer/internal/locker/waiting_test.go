@@ -56,20 +56,16 @@ func TestRequestThroughTheAgentSaysHowFarItGot(t *testing.T) {
 	}
 }
 
-func TestHungAgentIsReportedAndItsLimitEndsTheWait(t *testing.T) {
+func TestHungAgentIsReportedWhileTheWaitContinues(t *testing.T) {
 	const patience = time.Minute
 	for name, tt := range map[string]struct {
-		script   []string
-		isLive   bool
-		limit    time.Duration
-		wantTook time.Duration
-		wantLog  string
+		script  []string
+		isLive  bool
+		wantLog string
 	}{
-		"no limit":                 {wantTook: patience, wantLog: "agent ended;"},
-		"a short limit":            {limit: time.Second, wantTook: 2 * agentReplyTimeout},
-		"a long limit":             {limit: 10 * time.Second, wantTook: 4 * agentReplyTimeout, wantLog: "agent ended;"},
-		"it hangs after queueing":  {script: []string{lineWaiting}, limit: time.Second, wantTook: patience, wantLog: "position 3;agent ended;"},
-		"only its Redis is silent": {isLive: true, limit: time.Second, wantTook: patience},
+		"it never responds":        {wantLog: "agent ended;"},
+		"it hangs after queueing":  {script: []string{lineWaiting}, wantLog: "position 3;agent ended;"},
+		"only its Redis is silent": {isLive: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withAgent(t, [][]string{tt.script}, func(t *testing.T, locks Locker, agent *scriptedAgent) {
@@ -78,10 +74,9 @@ func TestHungAgentIsReportedAndItsLimitEndsTheWait(t *testing.T) {
 				defer cancel()
 				var log waitLog
 				began := time.Now()
-				_, err := locks.Acquire(ctx, Request{Name: "demo", WaitForever: true, SilentAgentLimit: tt.limit}, &log)
-				took := time.Since(began)
-				if took != tt.wantTook || log.String() != tt.wantLog || errors.Is(err, ErrAgentSilent) != (took < patience) {
-					t.Errorf("Acquire = %v after %v, with the reports %q; want %v and %q", err, took, log.String(), tt.wantTook, tt.wantLog)
+				_, err := locks.Acquire(ctx, Request{Name: "demo", WaitForever: true}, &log)
+				if took := time.Since(began); took != patience || log.String() != tt.wantLog {
+					t.Errorf("Acquire = %v after %v, with the reports %q; want %v and %q", err, took, log.String(), patience, tt.wantLog)
 				}
 			})
 		})

@@ -28,7 +28,8 @@ const maxPrimaryWaits = 2
 // A lockWait has the rules by which Attempt.Acquire repeats a request for a lock. It makes no request itself.
 //
 // A request that has been queued outlasts any outage until --wait ends. Apart from that, an outage is retried
-// until one deadline, which is --connect-wait after its beginning, and --wait then starts over.
+// until one deadline, which is --connect-wait after its beginning, and --wait then starts over. A request that
+// waits could outlast that deadline, so until Redis has responded, each request is a probe that does not wait.
 type lockWait struct {
 	*outageNotes
 	spec    *Spec
@@ -40,7 +41,7 @@ type lockWait struct {
 	wasQueued     atomic.Bool // since queue was started
 	agentAnswered bool        // since queue was started
 	agentIsGone   bool
-	isProbing     bool // the next request only finds out whether the outage has ended
+	isProbing     bool // the next request is a probe
 	wasStopped    func() bool
 
 	deadline      time.Time // zero until the first outage
@@ -53,7 +54,7 @@ type lockWait struct {
 func (a *Attempt) newLockWait() *lockWait {
 	w := &lockWait{
 		outageNotes: newOutageNotes(a), spec: a.spec, request: a.request, boot: newBootWait(a.spec),
-		extensionLeft: maxPrimaryWaits * a.request.TTL, lastFailure: time.Now(),
+		extensionLeft: maxPrimaryWaits * a.request.TTL, lastFailure: time.Now(), isProbing: a.spec.ConnectWait > 0,
 	}
 	w.startOver()
 	return w
@@ -76,14 +77,11 @@ func (w *lockWait) Waiting(position int, holder lockclient.Holder) {
 func (w *lockWait) nextRequest() locker.Request {
 	r := w.request
 	left := w.queue.Left()
-	if w.isProbing { // a request that waits could outlast the deadline
+	if w.isProbing {
 		left = 0
 	}
 	r.WaitForever = left < 0
 	r.Wait = max(left, 0)
-	if !w.agentAnswered {
-		r.SilentAgentLimit = w.spec.ConnectWait
-	}
 	if r.Wait > 0 {
 		w.wasStopped = watchForStopAt(time.Now().Add(r.Wait))
 	}
@@ -106,7 +104,7 @@ func (w *lockWait) pauseAfter(err error) (time.Duration, error) {
 		// All timers have fired at once, so err says nothing about the present. The pause lets the failed
 		// request be withdrawn, so that it is not taken for a holder.
 		return connectBackoff.First, nil
-	case isHeld && wasProbe && waits:
+	case wasProbe && waits && (isHeld || w.outages == 0 && isPromptRefusal(err)):
 		w.startOver()
 		return 0, nil
 	case isHeld && !waits && w.doubt.asksAgain(refusal.Holder, time.Now().Before(w.deadline)):
@@ -125,6 +123,13 @@ func (w *lockWait) pauseAfter(err error) (time.Duration, error) {
 		return locker.AgentRetryInterval, nil
 	}
 	return w.pauseInOutage(err)
+}
+
+// isPromptRefusal reports whether err is a failure of Redis other than its silence. A request that waits may
+// outlast it, as it does the pause after a failover.
+func isPromptRefusal(err error) bool {
+	u, ok := lockinfo.UnavailableOf(err)
+	return ok && u.Cause != lockclient.CauseTimeout && !errors.As(err, new(*exit.Error))
 }
 
 // pauseInQueue is pauseAfter for the failures that a waiter outlasts within --wait.

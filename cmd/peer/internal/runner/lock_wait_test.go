@@ -78,9 +78,10 @@ func TestRequestIsRepeatedWithWhatIsLeftOfItsWait(t *testing.T) {
 		"a late claim, and no agent":     {forever, 0, []reply{unclaimed, gone, granted}, "forever forever forever", exit.OK},
 		"a lost grant, and no Redis":     {time.Minute, 0, []reply{lost, down, granted}, "1m0s 50s 50s", exit.OK},
 		"three lost grants":              {forever, 0, []reply{lost, lost, lost}, "forever forever forever", exit.Unavailable},
-		"the wait starts over":           {time.Minute, time.Hour, []reply{silent, down, held, granted}, "1m0s 0s 0s 1m0s", exit.OK},
-		"the first request counts":       {forever, 10 * time.Second, []reply{silent}, "forever", exit.Unavailable},
-		"the time in the queue does not": {15 * time.Second, 10 * time.Second, []reply{ended, granted}, "10s 0s", exit.OK},
+		"the wait starts over":           {time.Minute, time.Hour, []reply{silent, down, held, granted}, "0s 0s 0s 1m0s", exit.OK},
+		"a refused probe":                {forever, time.Hour, []reply{down, granted}, "0s forever", exit.OK},
+		"the first request counts":       {forever, 10 * time.Second, []reply{silent}, "0s", exit.Unavailable},
+		"the time in the queue does not": {15 * time.Second, 10 * time.Second, []reply{held, ended, granted}, "0s 10s 0s", exit.OK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
