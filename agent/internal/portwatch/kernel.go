@@ -1,10 +1,15 @@
 package portwatch
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
+	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/peerhq/peer/internal/base/sockdiag"
@@ -18,6 +23,8 @@ const dialTimeout = 100 * time.Millisecond
 type Host interface {
 	// Listens reports whether a TCP socket listens at addr, assuming that it is this host's address.
 	Listens(addr netip.AddrPort) (bool, error)
+	// Receives reports whether a UDP socket is known to be bound to addr, assuming the same.
+	Receives(addr netip.AddrPort) bool
 	// Owns reports whether ip is known to be an address of this host.
 	Owns(ip netip.Addr) bool
 	// Accepts reports whether a TCP connection to addr, an address of this host, succeeds.
@@ -34,6 +41,27 @@ func (k *Kernel) Listens(addr netip.AddrPort) (bool, error) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// Receives implements Host. It reads /proc, because many kernels lack sock_diag for UDP.
+func (*Kernel) Receives(addr netip.AddrPort) bool {
+	if addr.Addr().Is4() && hasUDPSocket("/proc/net/udp", addr.Port(), addr.Addr(), netip.IPv4Unspecified()) {
+		return true
+	}
+	return hasUDPSocket("/proc/net/udp6", addr.Port(), netip.AddrFrom16(addr.Addr().As16()), netip.IPv6Unspecified())
+}
+
+// hasUDPSocket reports whether a table in /proc lists an unconnected socket at port on one of the ips.
+func hasUDPSocket(path string, port uint16, ips ...netip.Addr) bool {
+	table, _ := os.ReadFile(path) // an unreadable table lists nothing
+	return slices.ContainsFunc(ips, func(ip netip.Addr) bool {
+		var local string
+		for word := range slices.Chunk(ip.AsSlice(), 4) {
+			local += fmt.Sprintf("%08X", binary.NativeEndian.Uint32(word))
+		}
+		noRemote := strings.Repeat("0", len(local)) + ":0000"
+		return bytes.Contains(table, fmt.Appendf(nil, ": %s:%04X %s ", local, port, noRemote))
+	})
 }
 
 // Accepts implements Host.

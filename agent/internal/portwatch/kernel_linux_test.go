@@ -69,3 +69,40 @@ func TestKernelReportsOnlyThisHostsAddressesAsLocal(t *testing.T) {
 		t.Error("Owns = true for another host's address, want false")
 	}
 }
+
+func TestKernelFindsAUDPSocketOnlyAtItsAddress(t *testing.T) {
+	var kernel Kernel
+	config := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
+		return c.Control(func(fd uintptr) {
+			if err := unix.BindToDevice(int(fd), "lo"); err != nil { // hides wildcard sockets from the network
+				t.Error(err)
+			}
+		})
+	}}
+	for _, tt := range []struct {
+		network, bind, lookup string
+		want                  bool
+	}{
+		{"udp4", "127.0.0.87:0", "127.0.0.87", true},
+		{"udp4", "127.0.0.87:0", "127.0.0.86", false},
+		{"udp4", "0.0.0.0:0", "127.0.0.87", true},
+		{"udp", "[::]:0", "127.0.0.87", true},
+		{"udp6", "[::1]:0", "::1", true},
+		{"udp6", "[::1]:0", "127.0.0.87", false},
+	} {
+		t.Run(tt.bind+" at "+tt.lookup, func(t *testing.T) {
+			conn, err := config.ListenPacket(t.Context(), tt.network, tt.bind)
+			if err != nil {
+				t.Skipf("this host cannot bind there: %v", err)
+			}
+			addr := netip.AddrPortFrom(netip.MustParseAddr(tt.lookup), conn.LocalAddr().(*net.UDPAddr).AddrPort().Port())
+			if got := kernel.Receives(addr); got != tt.want {
+				t.Errorf("Receives = %v, want %v", got, tt.want)
+			}
+			conn.Close()
+			if kernel.Receives(addr) {
+				t.Error("Receives after closing = true, want false")
+			}
+		})
+	}
+}

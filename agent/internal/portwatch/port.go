@@ -66,10 +66,10 @@ type port struct {
 
 // look updates the state of the port, whose callers connect to addr.
 func (p *port) look(host Host, addr netip.AddrPort, now time.Time) {
-	found, err := lookUp(host, addr)
+	found, err := p.lookUp(host, addr)
 	if err == nil && found != p.listener {
 		// A lookup selects one socket of an SO_REUSEPORT group, and can miss if that socket is just closing.
-		found, err = lookUp(host, addr)
+		found, err = p.lookUp(host, addr)
 	}
 	changed := found != p.listener || addr != p.addr
 	mayBeOutdated := p.state != open && p.state != unjudged && now.Sub(p.examinedAt) >= reexamineInterval
@@ -90,8 +90,17 @@ func (p *port) look(host Host, addr netip.AddrPort, now time.Time) {
 	}
 }
 
-// lookUp asks the kernel where the port is open.
-func lookUp(host Host, addr netip.AddrPort) (listener, error) {
+// lookUp asks the kernel where the port is open. A server that has dropped TCP but keeps its UDP
+// socket is still running.
+func (p *port) lookUp(host Host, addr netip.AddrPort) (listener, error) {
+	found, err := lookUpTCP(host, addr)
+	if found == nowhere && p.listened.Load() && host.Receives(addr) {
+		return atAddress, nil
+	}
+	return found, err
+}
+
+func lookUpTCP(host Host, addr netip.AddrPort) (listener, error) {
 	if listens, err := host.Listens(addr); listens || err != nil {
 		return atAddress, err
 	}

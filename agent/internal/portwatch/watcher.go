@@ -1,9 +1,10 @@
 // Package portwatch notices that an instance on this host has stopped listening, or listens only on
 // loopback.
 //
-// A port is judged once a socket has been seen listening on it, so UDP services are left alone. If a
-// connection or the instance's probes succeed although nothing listens at its address, the traffic
-// takes another path, such as DNAT, and the port counts as never seen. A failed lookup changes nothing.
+// A port is judged once a TCP socket has been seen listening on it, so UDP services are left alone.
+// From then on, a bound UDP socket also keeps it open. If a connection or the instance's probes
+// succeed although nothing listens at its address, the traffic takes another path, such as DNAT, and
+// the port counts as never seen. A failed lookup changes nothing.
 //
 // The watch connects only to addresses at which the kernel knows no listener, and has no effect on
 // the probes.

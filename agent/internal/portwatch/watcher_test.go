@@ -31,7 +31,8 @@ type world struct {
 	loopback bool // the server listens only there
 	dnat     bool // a rule forwards connections elsewhere
 	foreign  bool
-	misses   int // how many more lookups overlook the listener
+	udp      bool // the server has a UDP socket
+	misses   int  // how many more lookups overlook the listener
 	dials    int
 	err      error
 	lookups  int
@@ -55,6 +56,8 @@ func (w *world) Accepts(netip.AddrPort) bool {
 	w.dials++
 	return w.dnat
 }
+
+func (w *world) Receives(netip.AddrPort) bool { return w.udp }
 
 func (w *world) Owns(netip.Addr) bool { return !w.foreign }
 
@@ -100,6 +103,8 @@ func (w *world) play(t *testing.T, script string) {
 		"sibling":      watch(Instance{Key: "sibling", Port: 81, WhenClosed: Avoid}, false),
 		"loopback":     func() { w.loopback = true },
 		"wildcard":     func() { w.loopback = false },
+		"bind-udp":     func() { w.udp = true },
+		"close-udp":    func() { w.udp = false },
 		"miss":         func() { w.misses = 1 },
 		"dnat":         func() { w.dnat = true },
 		"move-host":    func() { w.hostIP.Store(new(netip.MustParseAddr("192.0.2.9"))) },
@@ -171,6 +176,9 @@ func TestInstanceWithoutACheckFollowsItsPort(t *testing.T) {
 		"quick restart":            "alone unchecked close ok ok open ok",
 		"starts after registering": "close unchecked 5s ok open ok close warned warned critical",
 		"UDP":                      "close unchecked ok 5s 5s 5s ok",
+		"drops TCP and keeps UDP":  "bind-udp unchecked close ok 5s ok close-udp warned warned critical",
+		"returns with UDP only":    "unchecked close 5s critical bind-udp ok",
+		"UDP only since the boot":  "close bind-udp remembered ok 5s ok",
 		"died with the agent down": "close remembered critical open ok",
 		"registered again":         "unchecked close 5s unchecked critical",
 		"loses its check":          "checked close 5s unchecked critical",
