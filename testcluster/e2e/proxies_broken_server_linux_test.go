@@ -54,8 +54,8 @@ func TestProxiesRetryPastAKilledServer(t *testing.T) {
 		s := startRecipes(w)
 		for _, app := range s.apps {
 			// Keep killed servers in rotation, so that the result depends on the proxies alone.
-			// An explicit --fall turns the port watch off.
-			app.register("--fall", "3", "--interval", "1h")
+			// A --fall above the default turns the port watch off.
+			app.register("--fall", "4", "--interval", "1h")
 			awaitWebHealth(w, app.node, api.HealthPassing)
 		}
 		kill := func(name string, hosts int, victims ...*webApp) {

@@ -13,10 +13,10 @@ import (
 	"github.com/peerhq/peer/internal/app/checks"
 )
 
-// whenPortCloses returns what a closed port does to s. An explicit fall above 1 asks for short
+// whenPortCloses returns what a closed port does to s. A fall above the default asks for short
 // outages to be tolerated, and a held instance follows its process instead.
 func (s Service) whenPortCloses() portwatch.Reaction {
-	tolerant := slices.ContainsFunc(s.Checks, func(spec checks.Spec) bool { return spec.Fall > 1 })
+	tolerant := slices.ContainsFunc(s.Checks, func(spec checks.Spec) bool { return spec.Fall > checks.DefaultFall })
 	switch {
 	case tolerant, s.hold != nil:
 		return portwatch.Ignore

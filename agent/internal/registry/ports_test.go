@@ -15,8 +15,9 @@ func TestReactionToAClosedPortDependsOnTheChecks(t *testing.T) {
 	}{
 		"default":       {func(*Service) {}, portwatch.Avoid},
 		"fall 1":        {func(s *Service) { s.Checks[0].Fall = 1 }, portwatch.Avoid},
-		"fall 2":        {func(s *Service) { s.Checks[0].Fall = 2 }, portwatch.Ignore},
-		"one fall of 3": {func(s *Service) { s.Checks = append(s.Checks, checks.Spec{TCP: "db:1", Fall: 3}) }, portwatch.Ignore},
+		"fall 2":        {func(s *Service) { s.Checks[0].Fall = 2 }, portwatch.Avoid},
+		"fall 3":        {func(s *Service) { s.Checks[0].Fall = 3 }, portwatch.Avoid},
+		"one fall of 4": {func(s *Service) { s.Checks = append(s.Checks, checks.Spec{TCP: "db:1", Fall: 4}) }, portwatch.Ignore},
 		"no check":      {func(s *Service) { s.Checks = nil }, portwatch.Remove},
 		"only a ttl":    {func(s *Service) { s.Checks[0] = checks.Spec{TTL: time.Minute} }, portwatch.Avoid},
 		"announced":     {func(s *Service) { s.hold = &holdState{} }, portwatch.Ignore},
