@@ -197,6 +197,14 @@ func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 		havePreferred = havePreferred || tier != selector.LastResort
 		out = append(out, dnsTarget(e))
 	}
+	if len(out) == 0 {
+		// Clients retry a refused connection, but nginx does not start if a name has no address.
+		for _, e := range service.Endpoints {
+			if tagged(e) && e.OnlyPortClosed() {
+				out = append(out, dnsTarget(e))
+			}
+		}
+	}
 	for range src.randomizer.ExtraSteps(service.Name+"\n"+key, kind, out) {
 		_, _ = roundRobin.Next()
 	}

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	mdns "github.com/miekg/dns"
+
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/testkit/testenv"
@@ -40,7 +42,7 @@ func awaitCause(t *testing.T, a *agent.Agent, want string) {
 }
 
 // A server stops listening between two probes. A service gets a warning only if it has another
-// instance and its check does not set fall. The warning clears when the server listens again.
+// instance and its check does not raise fall. The warning clears when the server listens again.
 func TestClosedPortSetsInstanceHealthToWarning(t *testing.T) {
 	t.Parallel()
 	server, err := net.Listen("tcp", "127.0.0.88:0") // no other test can take a port at this address
@@ -51,7 +53,7 @@ func TestClosedPortSetsInstanceHealthToWarning(t *testing.T) {
 	addr := server.Addr().(*net.TCPAddr).AddrPort()
 	a := start(t, func(c *agent.Config) {
 		c.Consul.Addr = "127.0.0.1:0"
-		for name, fall := range map[string]int{"web": 0, "solo": 0, "tolerant": 3} {
+		for name, fall := range map[string]int{"web": 0, "solo": 0, "tolerant": 4} {
 			check := agent.CheckConfig{TCP: addr.String(), Interval: time.Hour, Fall: fall}
 			c.Services = append(c.Services, agent.ServiceConfig{Name: name, Addr: addr.Addr().String(), Port: addr.Port(), Check: check})
 		}
@@ -171,4 +173,48 @@ func TestCheckOutputSaysThatAnnouncingProcessHasEnded(t *testing.T) {
 	hold.Body.Close()
 	awaitCause(t, a, "its process has ended")
 	awaitText(t, a.ConsulAddr(), "/v1/agent/checks", "its process has ended")
+}
+
+// Servers without a check die. DNS names them only if the query matches nothing better.
+func TestDNSNamesInstancesWithAClosedPortAsALastResort(t *testing.T) {
+	t.Parallel()
+	server, err := net.Listen("tcp", "127.0.0.90:0") // no other test can take a port at this address
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	port := server.Addr().(*net.TCPAddr).AddrPort().Port()
+	a := start(t, func(c *agent.Config) {
+		c.DNS.Addr = "127.0.0.1:0"
+		c.Services = []agent.ServiceConfig{
+			{Name: "solo", Addr: "127.0.0.90", Port: port},
+			{Name: "drained", Addr: "127.0.0.90", Port: port},
+			{Name: "unreported", Addr: "127.0.0.90", Port: port, Check: agent.CheckConfig{TTL: time.Hour}},
+			{Name: "web", ID: "dead", Addr: "127.0.0.90", Port: port, Tags: []string{"canary"}},
+			{Name: "web", ID: "bystander", Addr: "127.0.0.91", Port: 1},
+		}
+	})
+	if err := client(t, a).Drain(t.Context(), "drained", ""); err != nil {
+		t.Fatal(err)
+	}
+	server.Close()
+	awaitText(t, a.HTTPAddr(), "/v1/status", `"down":["solo","unreported"]`)
+	awaitText(t, a.HTTPAddr(), "/v1/status", `"degraded":[{"name":"web"`)
+
+	resolver := mdns.Client{Timeout: 20 * time.Second}
+	for name, want := range map[string]string{
+		"solo": "[127.0.0.90]", "drained": "[]", "unreported": "[]", "web": "[127.0.0.91]", "canary.web": "[127.0.0.90]",
+	} {
+		m, _, err := resolver.Exchange(new(mdns.Msg).SetQuestion(name+".service.peer.", mdns.TypeA), a.DNSAddr())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var got []net.IP
+		for _, rr := range m.Answer {
+			got = append(got, rr.(*mdns.A).A)
+		}
+		if fmt.Sprint(got) != want {
+			t.Errorf("addresses of %s = %v, want %s", name, got, want)
+		}
+	}
 }

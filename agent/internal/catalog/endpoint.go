@@ -75,6 +75,12 @@ func (e *Endpoint) isFallback() bool {
 	return status == rotation.Damped || status == rotation.Restarting
 }
 
+// OnlyPortClosed reports whether e's port is closed, and nothing else keeps e out of rotation.
+func (e *Endpoint) OnlyPortClosed() bool {
+	draining, _ := e.Draining()
+	return e.Service.HealthCause == checks.CausePortClosed && !draining && election.Serving(&e.Member)
+}
+
 // ownsShard reports whether e is the instance of one shard of a sharded election.
 func (e *Endpoint) ownsShard() bool {
 	candidate, elected := election.CandidateOf(&e.Member, &e.Service)
