@@ -136,16 +136,20 @@ func awaitInFile(t *testing.T, dir, name, text string) {
 	}
 }
 
-var reportTime = regexp.MustCompile(`"at": ?"[^"]+"`)
+var (
+	reportTime = regexp.MustCompile(`"at": ?"[^"]+"`)
+	reportBoot = regexp.MustCompile(`"boot": ?"[^"]+",`)
+)
 
-// renewReports sets the stored reports' timestamps to now, because reports expire within a day.
+// renewReports sets the stored reports' timestamps to now and removes their boot, because reports
+// expire within a day and at a reboot.
 func renewReports(t *testing.T, dir string) {
 	path := filepath.Join(dir, "data", "reports.json")
 	if _, err := os.Stat(path); err != nil {
 		return // a release before v0.3.0
 	}
 	now := fmt.Sprintf(`"at":%q`, time.Now().UTC().Format(time.RFC3339))
-	writeFile(t, path, reportTime.ReplaceAllString(readFile(t, path), now))
+	writeFile(t, path, reportBoot.ReplaceAllString(reportTime.ReplaceAllString(readFile(t, path), now), ""))
 }
 
 // addVersion2 adds the data from recordVersion2 that addServices does not cover.

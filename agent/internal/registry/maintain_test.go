@@ -20,7 +20,8 @@ func runScenario(t *testing.T, s Service, steps string) {
 		if s.FromConfig {
 			fixed = append(fixed, s)
 		}
-		r := openRegistry(t, disk, fixed...)
+		boot := "first"
+		r := openRegistryInBoot(t, boot, disk, fixed...)
 		if !s.FromConfig {
 			mustRegister(t, r, s)
 		}
@@ -43,7 +44,11 @@ func runScenario(t *testing.T, s Service, steps string) {
 			case step == "crash":
 				r.Kill()
 			case step == "start":
-				r = openRegistry(t, disk, fixed...)
+				r = openRegistryInBoot(t, boot, disk, fixed...)
+			case step == "reboot":
+				boot += "'"
+			case step == "omit-boot": // as v0.18.0 writes the file
+				err = disk.WriteFile(reportsFileName, []byte(strings.Replace(disk.file(reportsFileName), `"boot":"first",`, "", 1)))
 			case step == "full":
 				disk.fail(syscall.ENOSPC)
 			case step == "free":
@@ -94,6 +99,19 @@ func TestInvalidExpirySettingIsRejected(t *testing.T) {
 			t.Errorf("Validate = %v, want one expire_after error with %q", errs, want)
 		}
 	}
+}
+
+func TestHealthyTTLReportEndsWithItsBoot(t *testing.T) {
+	s := ttlService("web", 10*time.Minute)
+	for _, steps := range []string{
+		"passing stop reboot start =critical stop start =critical passing stop start =passing",
+		"warning 1s crash reboot start =critical crash start =critical",
+		"passing stop omit-boot reboot start =passing",
+	} {
+		runScenario(t, s, steps)
+	}
+	s.Checks[0].Initial = "passing"
+	runScenario(t, s, "critical stop reboot start =critical")
 }
 
 func TestTTLReportsSurviveAgentRestart(t *testing.T) {

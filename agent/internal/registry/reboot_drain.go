@@ -25,13 +25,18 @@ type storedRebootDrain struct {
 	Boot   string `json:"boot"` // empty if the host has no such drain
 }
 
+// kernelBootID returns a text that changes whenever the host starts, or "" outside Linux.
+func kernelBootID() string {
+	id, _ := os.ReadFile("/proc/sys/kernel/random/boot_id")
+	return strings.TrimSpace(string(id))
+}
+
 // currentBoot returns a text that changes whenever the host or container starts, or "" outside Linux.
 func currentBoot() string {
-	id, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	if err != nil {
+	boot := kernelBootID()
+	if boot == "" {
 		return ""
 	}
-	boot := strings.TrimSpace(string(id))
 	// A container has its host's boot id, so add the start time of its first process.
 	const startTimeField = 19 // counted from the end of the command's name
 	stat, _ := os.ReadFile("/proc/1/stat")

@@ -73,7 +73,11 @@ func refuseDial(context.Context, string, string) (net.Conn, error) { return nil,
 
 // openRegistry returns a Registry that is not connected to a cluster.
 func openRegistry(t *testing.T, disk *memFS, fixed ...Service) *Registry {
-	r := Open(Config{Node: "a", Services: fixed, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger()})
+	return openRegistryInBoot(t, "first", disk, fixed...)
+}
+
+func openRegistryInBoot(t *testing.T, boot string, disk *memFS, fixed ...Service) *Registry {
+	r := Open(Config{Node: "a", Services: fixed, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger(), kernelBoot: boot})
 	done := make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { defer close(done); r.maintainer.run(ctx) }()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/peerhq/peer/agent/internal/diskqueue"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/app/checks"
 )
 
 // A service with a TTL check reports its own health, and each report is valid for the TTL. The
@@ -16,6 +17,7 @@ import (
 // status is written at most once per reportsWriteInterval. So after a crash the stored report may
 // be older than the last one received, and the check may expire up to that interval too early, but
 // never too late. If the file cannot be read, it is ignored, and the checks start without reports.
+// A reboot has stopped the services, so only critical reports outlast it.
 const (
 	reportsFileName      = "reports.json"
 	schemaReports        = "peer.ttl-reports/v1"
@@ -25,7 +27,8 @@ const (
 // storedReports is the content of reports.json.
 type storedReports struct {
 	Schema  string      `json:"schema"`
-	Node    string      `json:"node"` // the name of the member that wrote the file
+	Node    string      `json:"node"`           // the name of the member that wrote the file
+	Boot    string      `json:"boot,omitempty"` // the kernel's boot id; optional, and ignored by releases that do not write it
 	Reports []ttlReport `json:"reports"`
 }
 
@@ -59,7 +62,11 @@ func (f *reportFile) restore(r *Registry) {
 		return
 	}
 	f.stored = doc.Reports
+	rebooted := doc.Boot != "" && doc.Boot != r.cfg.kernelBoot
 	for _, p := range doc.Reports {
+		if rebooted && p.Health != checks.Critical {
+			continue
+		}
 		if e := r.host.Load().find(p.ServiceKey); e != nil && e.Name == p.ServiceName && p.CheckIndex >= 0 && isHealth(p.Health) {
 			r.checks.Restore(p.ServiceKey, p.CheckIndex, p.Health, p.Output, p.At)
 		}
@@ -90,7 +97,7 @@ func (f *reportFile) store(r *Registry, force bool) time.Duration {
 	if wait := reportsWriteInterval - time.Since(f.lastAttempt); !force && wait > 0 && canWait {
 		return wait
 	}
-	doc := storedReports{schemaReports, r.cfg.Node, slices.Clone(current)}
+	doc := storedReports{schemaReports, r.cfg.Node, r.cfg.kernelBoot, slices.Clone(current)}
 	for i, p := range current { // recompute each time from its age, in case the wall clock was set
 		doc.Reports[i].At = time.Now().Add(-time.Since(p.At)).UTC()
 	}
