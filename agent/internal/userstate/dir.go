@@ -10,34 +10,38 @@ import (
 	"os"
 	"os/user"
 	"path/filepath"
+	"slices"
 )
 
 // DataDir returns the data directory of the member called name in the cluster with this label. It
 // does not create the directory.
 func DataDir(name, label string) (string, error) {
-	home, err := stateHome()
-	if err != nil {
-		return "", err
+	var dirs []string
+	for _, home := range stateHomes() {
+		dirs = append(dirs, filepath.Join(home, "peer", url.QueryEscape(name)+"@"+url.QueryEscape(label)))
 	}
-	return filepath.Join(home, "peer", url.QueryEscape(name)+"@"+url.QueryEscape(label)), nil
-}
-
-// stateHome returns XDG_STATE_HOME or its default.
-func stateHome() (string, error) {
-	usable := func(dir string) bool { return filepath.IsAbs(dir) && !belongsToAnotherUser(dir) }
-	if dir := os.Getenv("XDG_STATE_HOME"); usable(dir) {
-		return dir, nil
-	}
-	home, _ := os.UserHomeDir()
-	if !usable(home) { // systemd sets no HOME for root's services
-		if u, err := user.Current(); err == nil {
-			home = u.HomeDir
-		}
-	}
-	if !usable(home) {
+	if len(dirs) == 0 {
 		return "", errors.New("this user has no home directory")
 	}
-	return filepath.Join(home, ".local", "state"), nil
+	// supervisord and setpriv change the user but keep root's HOME. If every directory is forbidden,
+	// the caller's error names the first.
+	permitted := slices.IndexFunc(dirs, func(dir string) bool { return !isForbidden(dir) })
+	return dirs[max(permitted, 0)], nil
+}
+
+// stateHomes returns XDG_STATE_HOME and its defaults, in order of preference.
+func stateHomes() (dirs []string) {
+	usable := func(dir string) bool { return filepath.IsAbs(dir) && !belongsToAnotherUser(dir) }
+	if dir := os.Getenv("XDG_STATE_HOME"); usable(dir) {
+		dirs = append(dirs, dir)
+	}
+	if home, _ := os.UserHomeDir(); usable(home) {
+		dirs = append(dirs, filepath.Join(home, ".local", "state"))
+	}
+	if u, err := user.Current(); err == nil && usable(u.HomeDir) { // systemd sets no HOME for root's services
+		dirs = append(dirs, filepath.Join(u.HomeDir, ".local", "state"))
+	}
+	return dirs
 }
 
 // CheckWritable creates dir if it is missing, and returns an error if no file can be created in it.

@@ -19,3 +19,5 @@ func keyDirs() []string {
 func makePrivateDir(dir string) error { return os.MkdirAll(dir, 0o700) }
 
 func belongsToAnotherUser(string) bool { return false }
+
+func isForbidden(string) bool { return false }

@@ -3,11 +3,14 @@
 package userstate
 
 import (
+	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"golang.org/x/sys/unix"
 )
 
 // keyDirs returns the places for the key. They depend on no variable, so agents find each other
@@ -42,6 +45,15 @@ func belongsToAnotherUser(dir string) bool {
 		return dir != filepath.Dir(dir) && belongsToAnotherUser(filepath.Dir(dir))
 	}
 	return isForeign(info)
+}
+
+// isForbidden reports whether this user lacks the permission to write to dir, or to create it.
+func isForbidden(dir string) bool {
+	err := unix.Access(dir, unix.W_OK)
+	if errors.Is(err, fs.ErrNotExist) {
+		return isForbidden(filepath.Dir(dir))
+	}
+	return errors.Is(err, fs.ErrPermission)
 }
 
 func isForeign(info fs.FileInfo) bool {

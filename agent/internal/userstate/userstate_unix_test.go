@@ -4,11 +4,16 @@ package userstate
 
 import (
 	"bytes"
+	"errors"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
+
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func TestDataDirIsBelowTheStateHome(t *testing.T) {
@@ -40,6 +45,39 @@ func TestAnotherUsersDirectoriesAreNotUsed(t *testing.T) {
 	}
 	if _, err := keyIn([]string{foreign}); err == nil {
 		t.Error("keyIn(another user's directory) succeeded, want an error")
+	}
+}
+
+// supervisord has changed the user, but kept root's environment.
+func TestForbiddenDirectoryIsPassedOver(t *testing.T) {
+	if os.Geteuid() == 0 { // root may write anywhere
+		rerunAsAnotherUser(t)
+		return
+	}
+	home, forbidden := t.TempDir(), t.TempDir()
+	if err := os.Chmod(forbidden, 0o500); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("HOME", home)
+	t.Setenv("XDG_STATE_HOME", filepath.Join(forbidden, "state"))
+	if got, err := DataDir("a", "east"); got != home+"/.local/state/peer/a@east" || err != nil {
+		t.Errorf("DataDir = %q, %v; want a directory below %s", got, err, home)
+	}
+}
+
+// rerunAsAnotherUser runs t in a copy of the test binary, as a user without privileges.
+func rerunAsAnotherUser(t *testing.T) {
+	dir := testenv.ShortDir(t)
+	binary, err := os.ReadFile(os.Args[0])
+	if err := errors.Join(err, os.Chmod(dir, 0o777), os.WriteFile(dir+"/test", binary, 0o755)); err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.Command(dir+"/test", "-test.run=^"+t.Name()+"$")
+	cmd.Dir = dir
+	cmd.Env = []string{"TMPDIR=" + dir}
+	cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65533, Gid: 65533}}
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("as another user: %v\n%s", err, out)
 	}
 }
 
