@@ -78,8 +78,7 @@ var rules = sync.OnceValue(func() []rule {
 // whether it warned.
 func (l *loader) warnSuspicious(at Origin, path, text string, v reflect.Value) bool {
 	isSwitch := v.Kind() == reflect.Bool || path == "redis.history"
-	disablesListener := text == "none" && (path == "http.addr" || path == "http.socket")
-	if isSwitch || disablesListener {
+	if isSwitch || turnsOff(path, text) {
 		return false
 	}
 	for _, r := range rules() {
@@ -89,6 +88,11 @@ func (l *loader) warnSuspicious(at Origin, path, text string, v reflect.Value) b
 		}
 	}
 	return false
+}
+
+// turnsOff reports whether text is the word that turns off the setting at path.
+func turnsOff(path, text string) bool {
+	return text == "none" && slices.Contains([]string{"http.addr", "http.socket", "data_dir"}, path)
 }
 
 // reportSuspicious records text as a warning about the setting at path, or as an error if it is one of Redis.
@@ -139,10 +143,10 @@ func (l *loader) warnFirstSuspicious(at Origin, path string, values []string, v 
 
 // isPath reports whether text, as the value of the setting at path, is a file system path.
 func isPath(path, text string) bool {
-	if text == "" || findSetting(path) == nil {
+	if text == "" || findSetting(path) == nil || turnsOff(path, text) {
 		return false
 	}
-	isSocketPath := path == "http.socket" && text != "auto" && text != "none"
+	isSocketPath := path == "http.socket" && text != "auto"
 	return strings.HasSuffix(path, "_file") || strings.HasSuffix(path, "_dir") || isSocketPath
 }
 
