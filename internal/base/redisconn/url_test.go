@@ -159,6 +159,9 @@ func TestParseURLAcceptsGoRedisURLs(t *testing.T) {
 func TestParseURLErrorNamesTheRejectedParameter(t *testing.T) {
 	for raw, name := range map[string]string{
 		"redis://a?ssl_cert_reqs=none":       "ssl_cert_reqs",
+		"rediss://a?ssl_cert_reqs=CERT_NONE": "skip_verify=true",
+		"rediss://a?ssl_cert_reqs=required":  "redis.tls.ca_file",
+		"rediss://a?ssl_keyfile=/k":          "redis.tls.key_file",
 		"redis://:p@a?dial_timeout=soon":     "dial_timeout",
 		"redis://a?skip_verify=true":         "skip_verify",
 		"rediss://a?skip_verify=perhaps":     "skip_verify",

@@ -73,6 +73,11 @@ func checkTuning(name, value string, besideSecret bool) error {
 		return errors.New("the parameter master_name is only for redis:// and rediss://")
 	case "skip_verify":
 		return errors.New("the parameter skip_verify is only for TLS: write rediss://")
+	case "ssl_cert_reqs": // this and the next are redis-py's, and common in Celery's URLs
+		return errors.New("the parameter ssl_cert_reqs is not supported: remove it, and set redis.tls.ca_file " +
+			"if Redis has a private CA; skip_verify=true accepts any certificate, as CERT_NONE does")
+	case "ssl_ca_certs", "ssl_certfile", "ssl_keyfile":
+		return fmt.Errorf("the parameter %s is not supported: name the files in redis.tls.ca_file, redis.tls.cert_file and redis.tls.key_file", name)
 	}
 	switch {
 	case goRedisAccepts(name, value):
