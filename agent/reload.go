@@ -20,6 +20,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // reloader holds the current settings and applies reloads. Settings that a reload may change must
@@ -43,6 +44,8 @@ type reloader struct {
 
 	lastFailed  atomic.Bool  // the last reload failed
 	lastSuccess atomic.Int64 // time of the last successful reload or of the start, in Unix nanoseconds
+
+	needsRestart atomic.Pointer[[]string] // the settings that the last successful reload could not apply
 }
 
 func (r *reloader) start() {
@@ -90,6 +93,7 @@ func (r *reloader) Reload(ctx context.Context) (api.Reload, error) {
 		return api.Reload{}, api.KindBadSettings.Problem(err.Error(), "correct the settings and reload again; nothing was changed")
 	}
 	r.lastSuccess.Store(r.cfg.Seams.Now().UnixNano())
+	r.needsRestart.Store(&out.NeedsRestart)
 	if len(out.Applied) > 0 {
 		r.logger.Info("settings are reloaded", "applied", strings.Join(out.Applied, " "))
 	} else {
@@ -273,4 +277,21 @@ func (r *reloader) SettingsYAML() ([]byte, error) {
 // were read.
 func (r *reloader) lastReload() (ok bool, at time.Time) {
 	return !r.lastFailed.Load(), time.Unix(0, r.lastSuccess.Load())
+}
+
+// warnings says why the settings in effect differ from those that the last reload read.
+func (r *reloader) warnings() (out []api.Warning) {
+	if r.lastFailed.Load() {
+		out = append(out, api.Warning{
+			Code: warning.ReloadRefused, Text: "the last reload was refused: the agent continues with the old settings, and may not start again with the new ones",
+			Fix: "`peer reload` says what is wrong with them",
+		})
+	}
+	if paths := r.needsRestart.Load(); paths != nil && len(*paths) > 0 {
+		out = append(out, api.Warning{
+			Code: warning.RestartDue, Text: "a restart is due, because a reload cannot apply the changes to " + strings.Join(*paths, ", "),
+			Fix: "restart the agent, or undo those changes and run `peer reload`",
+		})
+	}
+	return out
 }

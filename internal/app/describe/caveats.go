@@ -46,6 +46,7 @@ var warningCaveats = map[string]string{
 	warning.LogDropped:        noCaveat,
 	warning.NameCase:          noCaveat,
 	warning.ReloadRefused:     noCaveat,
+	warning.RestartDue:        noCaveat,
 	warning.ServiceCase:       noCaveat,
 	warning.ServiceClaimed:    noCaveat,
 	warning.ServiceDuplicate:  noCaveat,

@@ -35,6 +35,7 @@ const (
 	RedisNewPrimary    = "redis_new_primary"   // Redis has a new primary, so each lock is paused for its time to live.
 	RedisNoFailover    = "redis_no_failover"   // Locks work now, but would not return if the Redis primary's host died.
 	ReloadRefused      = "reload_refused"      // The last reload failed, so the agent still uses its old settings.
+	RestartDue         = "restart_due"         // The last reload found changed settings that take effect only after a restart.
 	SeedsRefuseKey     = "seeds_refuse_key"    // Half or more of the seeds refuse the gossip key; there may be two clusters.
 	ServiceAddress     = "service_address"     // An instance listens at a different address from the one announced.
 	ServiceCase        = "service_case"        // Two services' names differ only in case, so DNS finds only one.

@@ -20,13 +20,14 @@ func reloadCommand() *cmdline.Command {
 The agent reads its files again, as it does on SIGHUP. The flags and variables that it was
 started with still apply. These settings take effect immediately: tags, services and their
 checks, seeds, the log level, the token, certificates, allowed hosts, access and DNS. The
-command lists other changed settings, which need a restart. A restart is also needed to
-change between HTTP and HTTPS, or to move DNS to an address that overlaps its old one.
+command lists other changed settings, which need a restart, and then exits with status 2.
+A restart is also needed to change between HTTP and HTTPS, or to move DNS to an address
+that overlaps its old one.
 
 If a setting is invalid nothing changes, and the command prints its file, line and column.`,
 		Examples: `
 			peer config validate && peer reload`,
-		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Config},
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused, exit.Config},
 		Group:     groupRun,
 		Page:      "configuration",
 		Flags:     clientFlags(outputFlag()),
@@ -46,7 +47,7 @@ func runReload(inv *invocation) error {
 		return err
 	}
 	inv.Warn(r.Warnings)
-	return inv.Print(f, output.Document{Body: body, Names: r.Applied, FillTable: func(t *output.Table, wide bool) {
+	err = inv.Print(f, output.Document{Body: body, Names: r.Applied, FillTable: func(t *output.Table, wide bool) {
 		add := func(style, what string, paths []string) {
 			if len(paths) > 0 {
 				t.Add(style, what, strings.Join(paths, " "))
@@ -58,4 +59,8 @@ func runReload(inv *invocation) error {
 			t.Add(output.Plain, "unchanged", fmt.Sprintf("%d settings", len(r.Unchanged)))
 		}
 	}})
+	if err == nil && len(r.NeedsRestart) > 0 {
+		return exit.WithCode(exit.Negative, fmt.Errorf("restart the agent to apply %s; any other changes are in effect", strings.Join(r.NeedsRestart, ", ")))
+	}
+	return err
 }
