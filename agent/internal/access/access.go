@@ -43,6 +43,8 @@ type Caller struct {
 	UID    int
 	Groups []int
 	Level  Level
+	// ContainerRoot is true for root in a PID namespace below the agent's, which is not the host's administrator.
+	ContainerRoot bool
 }
 
 // IsOperator reports whether the caller is an operator, who may change other users'
@@ -88,7 +90,7 @@ func CallerOf(ctx context.Context) Caller {
 }
 
 // Policy maps unix groups to levels. Root, the agent's own user and callers with the API token
-// are always operators.
+// are operators, except that root in a container has the level Use.
 type Policy struct {
 	// OperatorGroup is the id of a group whose members are operators too.
 	// Default: none.
@@ -104,7 +106,11 @@ type Policy struct {
 func (p Policy) LevelOf(c Caller) Level {
 	in := func(group *int) bool { return group != nil && slices.Contains(c.Groups, *group) }
 	switch {
-	case p.Open, c.HasUID && (c.UID == 0 || c.UID == os.Geteuid() || in(p.OperatorGroup)):
+	case p.Open, in(p.OperatorGroup):
+		return Operate
+	case c.ContainerRoot:
+		return Use
+	case c.HasUID && (c.UID == 0 || c.UID == os.Geteuid()):
 		return Operate
 	case p.UserGroup == nil || in(p.UserGroup):
 		return Use
