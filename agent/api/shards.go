@@ -25,10 +25,6 @@ type Shards struct {
 	Schema    string     `json:"schema"`
 	SeenBy    string     `json:"seen_by"`
 	Elections []ShardSet `json:"elections"` // sorted by name
-	// Incomplete is set only by agents up to v0.17.0, if their search of Redis for elections fails.
-	Incomplete string `json:"incomplete,omitempty"`
-	// Unknown is set only by agents up to v0.17.0, if they cannot read Redis.
-	Unknown *Unknown `json:"unknown,omitempty"`
 }
 
 // ShardSet lists the owners of the shards of one election, according to the owners'
