@@ -89,7 +89,7 @@ func isCommonKey(key string) bool {
 // a registration through the API. The values in definition are maps, slices, strings and nil.
 // ignored lists the keys that have no effect.
 func ServiceFromFile(definition map[string]any) (s registry.Service, ignored []string, err error) {
-	var d decoder
+	d := decoder{fromFile: true}
 	definition = unwrapBlocks(definition)
 	for _, key := range slices.Sorted(maps.Keys(definition)) {
 		if NormalizeKey(key) == "taggedaddresses" { // peer.yaml has no such setting
@@ -99,7 +99,7 @@ func ServiceFromFile(definition map[string]any) (s registry.Service, ignored []s
 	}
 	s, err = d.decodeService(encodeJSON(toRequestJSON("", definition)))
 	if p, ok := errors.AsType[*api.Problem](err); ok {
-		err = errors.New(strings.TrimPrefix(p.Detail, "Request decode failed: "))
+		err = errors.New(p.Detail)
 	}
 	return s, d.ignored, err
 }
