@@ -122,7 +122,8 @@ func (t *Tracker) Services(v *cluster.View, unseen []cluster.Remembered) Service
 func (t *Tracker) store() (index uint64, ok bool) {
 	stats := t.cluster.Stats() // first, because a member moves from Unseen to the View
 	v := t.cluster.View()
-	return v.Index, t.file.Store(t.prune(v, stats))
+	_, err := t.file.Store(t.prune(v, stats))
+	return v.Index, err == nil
 }
 
 // prune drops the agents that have been replaced or forgotten, and returns the services of the others.

@@ -16,6 +16,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/catalog"
+	"github.com/peerhq/peer/agent/internal/sidefile"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/base/restart"
 	"github.com/peerhq/peer/internal/base/retry"
@@ -30,6 +31,8 @@ const (
 	// The changes of a deployment are stored promptly, and constant changes once a minute.
 	writeBurst    = 10
 	writeInterval = time.Minute
+	// readTimeout is short, because a hint is not worth delaying the agent's start.
+	readTimeout = 250 * time.Millisecond
 )
 
 // Config connects a Tracker to its agent.
@@ -57,16 +60,17 @@ type Tracker struct {
 
 // A ledger is one file, with what it held at the start and what has happened since.
 type ledger struct {
-	file     *file   // nil without a data directory
-	previous summary // immutable; nil if unknown
+	file     *sidefile.File[summary] // nil without a data directory
+	previous summary                 // immutable; nil if unknown
 	history  history
 }
 
 func openLedger(cfg Config, name, schema string) ledger {
 	l := ledger{history: history{}}
 	if cfg.DataDir != "" {
-		l.file = newFile(cfg, name, schema)
-		l.previous = l.file.read()
+		l.file, l.previous = sidefile.Open[summary](sidefile.Config{
+			Dir: cfg.DataDir, Name: name, Schema: schema, Field: "services", ReadTimeout: readTimeout, FS: cfg.FS, Logger: cfg.Logger,
+		})
 		l.history.observe(l.previous, time.Now())
 	}
 	return l
@@ -78,7 +82,8 @@ func (l ledger) store(current summary, keep time.Duration) bool {
 	now := time.Now()
 	l.history.observe(current, now)
 	l.history.forget(now.Add(-keep))
-	return l.file.write(l.history.summary())
+	tried, _ := l.file.Store(l.history.summary()) // the next change tries again
+	return tried
 }
 
 // Open reads what the previous agent has stored.
@@ -106,7 +111,7 @@ func (t *Tracker) MayReturn(q api.NextQuery) bool {
 
 // WriteIsStuck reports whether a write of a file hangs. It is safe for concurrent use.
 func (t *Tracker) WriteIsStuck() bool {
-	return t.isStored() && (t.services.file.queue.IsStuck() || t.instances.file.queue.IsStuck())
+	return t.isStored() && (t.services.file.IsStuck() || t.instances.file.IsStuck())
 }
 
 func (t *Tracker) isStored() bool { return t.services.file != nil }
@@ -160,7 +165,7 @@ func (t *Tracker) store(state *catalog.State, keep time.Duration) (wrote bool) {
 	}
 	wrote = t.services.store(summarize(state), keep)
 	local := summarizeLocal(state)
-	neverNeeded := len(local) == 0 && t.instances.file.content == nil
+	neverNeeded := len(local) == 0 && len(t.instances.history) == 0 && t.instances.previous == nil
 	if !neverNeeded && t.instances.store(local, keep) {
 		return true
 	}

@@ -2,9 +2,6 @@ package registry
 
 import (
 	"encoding/json"
-	"errors"
-	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -108,22 +105,9 @@ func (f *stateFile) rebootDrainPath() string {
 
 // readDrainBoot returns the boot with which the host's drain ends, or "".
 func (f *stateFile) readDrainBoot() (string, error) {
-	if f.path == "" {
-		return "", nil
-	}
-	data, err := f.fs.ReadFile(f.rebootDrainPath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return "", nil
-	}
-	if err != nil {
-		return "", err
-	}
 	var stored storedRebootDrain
-	if err := json.Unmarshal(data, &stored); err != nil {
+	if err := f.readCompanion(f.rebootDrainPath(), rebootDrainSchema, &stored); err != nil {
 		return "", err
-	}
-	if stored.Schema != rebootDrainSchema {
-		return "", fmt.Errorf("unknown schema %q", text.Clip(stored.Schema))
 	}
 	f.lastDrainBoot = stored.Boot
 	return stored.Boot, nil

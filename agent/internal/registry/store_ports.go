@@ -54,7 +54,8 @@ func (m *maintainer) storePorts() time.Duration {
 		current.Node = r.cfg.Node
 		current.HostIP = r.advertisedIP()
 	}
-	if !m.ports.Store(current) {
+	_, err := m.ports.Store(current)
+	if err != nil {
 		return storeRetryInterval
 	}
 	return nothingDue

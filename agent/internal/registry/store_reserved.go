@@ -29,25 +29,34 @@ func (f *stateFile) reservedPath() string {
 
 // readReserved returns the reserved ids, or nil if there is no file.
 func (f *stateFile) readReserved() (map[string]string, error) {
-	if f.path == "" {
-		return nil, nil
-	}
-	data, err := f.fs.ReadFile(f.reservedPath())
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil
-	}
-	if err != nil {
-		return nil, err
-	}
 	var stored storedReservations
-	if err := json.Unmarshal(data, &stored); err != nil {
+	if err := f.readCompanion(f.reservedPath(), reservedSchema, &stored); err != nil {
 		return nil, err
-	}
-	if stored.Schema != reservedSchema {
-		return nil, fmt.Errorf("unknown schema %q", text.Clip(stored.Schema))
 	}
 	f.lastReserved = stored.Addrs
 	return stored.Addrs, nil
+}
+
+// readCompanion decodes a file that belongs to the state file into stored, unless it is missing.
+func (f *stateFile) readCompanion(path, schema string, stored any) error {
+	if f.path == "" {
+		return nil
+	}
+	data, err := f.fs.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	var envelope struct{ Schema string }
+	if err == nil {
+		err = json.Unmarshal(data, &envelope)
+	}
+	if err != nil {
+		return err
+	}
+	if envelope.Schema != schema {
+		return fmt.Errorf("unknown schema %q", text.Clip(envelope.Schema))
+	}
+	return json.Unmarshal(data, stored)
 }
 
 // writeReserved stores the reserved ids if they have changed. It must run in the disk queue.
