@@ -3,6 +3,7 @@ package agent
 import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/config"
+	"github.com/peerhq/peer/agent/internal/httpserver"
 )
 
 // AccessConfig configures authorization at the local endpoint. Root, the agent's own user and
@@ -26,4 +27,9 @@ func (c AccessConfig) resolve() access.Policy {
 		return &id
 	}
 	return access.Policy{OperatorGroup: id(c.OperatorGroup), UserGroup: id(c.UserGroup)}
+}
+
+// httpPolicy returns who may use the agent's HTTP servers.
+func (c Config) httpPolicy(r resolved) httpserver.Policy {
+	return httpserver.Policy{AllowedHosts: c.HTTP.AllowedHosts, Token: r.token, Access: r.access}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
+	"github.com/peerhq/peer/agent/internal/endpoint"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/agent/internal/registry"
 )
@@ -20,10 +21,11 @@ import (
 type Agent struct {
 	cfg    Config // as of the start; the reloader holds the current configuration
 	logger hclog.Logger
+	limits *access.LimitLog
 
 	lifecycle  *lifecycle
 	log        *logging
-	endpoint   *endpoint
+	endpoint   *endpoint.Endpoint
 	registry   *registry.Registry
 	membership *membership
 	locks      *locking
@@ -48,28 +50,31 @@ func Start(cfg Config) (*Agent, error) {
 	a := &Agent{cfg: cfg, logger: cmp.Or(cfg.Seams.Logger, hclog.NewNullLogger())}
 	r.loopbackKey = cfg.loopbackKey(a.logger)
 	a.log = newLogging(a.logger, cfg.Seams.Now)
-	limits := access.NewLimitLog(a.logger)
-	a.endpoint = &endpoint{cfg: &a.cfg, limits: limits, logger: a.logger}
+	a.limits = access.NewLimitLog(a.logger)
+	a.endpoint = endpoint.New(endpoint.Config{
+		Addr: cfg.HTTP.Addr, Socket: cfg.HTTP.Socket, Name: cfg.Name, Version: cfg.Version, ReadWaiters: cfg.HTTP.ReadWaiters,
+		Listen: cfg.Seams.Listen, Limits: a.limits, Logger: a.logger,
+	})
 	a.membership = &membership{cfg: &a.cfg, logger: a.logger, started: time.Now()}
 	a.membership.phase.Store(api.PhaseStarting)
-	a.locks = &locking{cfg: &a.cfg, limits: limits}
+	a.locks = &locking{cfg: &a.cfg, limits: a.limits}
 	a.dns = &dnsEndpoint{membership: a.membership}
 	a.reloader = &reloader{cfg: &a.cfg, logger: a.logger, log: a.log, endpoint: a.endpoint, membership: a.membership, dns: a.dns, loopbackKey: r.loopbackKey}
-	a.monitor = &monitor{cfg: &a.cfg, limits: limits, endpoint: a.endpoint, membership: a.membership, locks: a.locks, dns: a.dns, reloader: a.reloader}
+	a.monitor = &monitor{cfg: &a.cfg, limits: a.limits, endpoint: a.endpoint, membership: a.membership, locks: a.locks, dns: a.dns, reloader: a.reloader}
 	a.lifecycle = &lifecycle{membership: a.membership, endpoint: a.endpoint, logger: a.logger, done: make(chan struct{}), left: make(chan struct{})}
 	if err := a.lifecycle.start(a.parts(r)); err != nil {
 		return nil, cfg.nameFields(cfg.origins.Locate(err))
 	}
-	a.logger.Info("agent is up", "member", cfg.Name, "addr", a.GossipAddr(), "http", a.endpoint.tcpAddr, "socket", a.Socket())
+	a.logger.Info("agent is up", "member", cfg.Name, "addr", a.GossipAddr(), "http", a.endpoint.TCPAddr(), "socket", a.Socket())
 	return a, nil
 }
 
 // HTTPAddr returns the endpoint's address, HOST:PORT, or the path of the unix socket if
 // there is no TCP listener.
-func (a *Agent) HTTPAddr() string { return a.endpoint.addr() }
+func (a *Agent) HTTPAddr() string { return a.endpoint.Addr() }
 
 // Socket returns the path of the unix socket, or "" if there is none.
-func (a *Agent) Socket() string { return a.endpoint.socket }
+func (a *Agent) Socket() string { return a.endpoint.Socket() }
 
 // GossipAddr returns the gossip address that other members use, HOST:PORT.
 func (a *Agent) GossipAddr() string { return a.membership.addr() }

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/peerhq/peer/agent/internal/catalog"
+	"github.com/peerhq/peer/agent/internal/endpoint"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/outlier"
 	"github.com/peerhq/peer/agent/internal/registry"
@@ -18,14 +19,14 @@ const consulShutdownTimeout = 250 * time.Millisecond
 // parts returns the components of an agent. They start in this order, and stop in reverse. r holds
 // the validated services and the contents of the key, token and certificate files.
 func (a *Agent) parts(r resolved) []part {
-	metricsPort := &metricsPort{endpoint: a.endpoint}
+	metricsPort := &endpoint.MetricsPort{Endpoint: a.endpoint, Addr: a.cfg.Metrics.Addr}
 	return []part{
 		a.logPart(),
 		a.reloaderPart(),
 		// The listeners open first, so that a port in use is an error before the agent joins the
 		// cluster. The endpoint stops after the components below, so that it can tell clients that
 		// the agent is leaving. The metrics port stops last, so that its clients delay nothing else.
-		metricsPort.listenerPart(),
+		{start: metricsPort.Listen, stop: metricsPort.Close},
 		a.listenersPart(r),
 		a.storedServicesPart(r),
 		a.gossipPart(r),
@@ -39,7 +40,7 @@ func (a *Agent) parts(r resolved) []part {
 		// clients that wait for a change would get a list without this host's services.
 		a.consulPart(r),
 		{start: a.serveAPI},
-		{start: metricsPort.serve},
+		{start: metricsPort.Serve},
 	}
 }
 
@@ -49,10 +50,8 @@ func (a *Agent) logPart() part {
 
 func (a *Agent) reloaderPart() part { return part{start: startFunc(a.reloader.start)} }
 
-func (m *metricsPort) listenerPart() part { return part{start: m.listen, stop: m.close} }
-
 func (a *Agent) listenersPart(r resolved) part {
-	return part{start: func() error { return a.endpoint.listen(r) }, stop: a.endpoint.close}
+	return part{start: func() error { return a.endpoint.Listen(a.cfg.httpPolicy(r), r.tls) }, stop: a.endpoint.Close}
 }
 
 func (a *Agent) storedServicesPart(r resolved) part {

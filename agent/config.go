@@ -19,6 +19,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/config"
+	"github.com/peerhq/peer/agent/internal/endpoint"
 	"github.com/peerhq/peer/agent/internal/registry"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/base/naming"
@@ -78,6 +79,17 @@ type HTTPConfig struct {
 	LockWaiters  int      `yaml:"lock_waiters"`  // how many clients may wait for a lock at one time; default 1000
 	ReadWaiters  int      `yaml:"read_waiters"`  // how many reads may wait for a change at one time; default 10000
 	TLS          HTTPTLS  `yaml:"tls"`
+}
+
+// SocketAuto is the default http.socket of `peer agent`. It selects peer.sock in the first
+// writable directory of api.SocketDirs. If another agent of this host uses that socket, it
+// selects NAME.sock, where NAME is the member's name.
+const SocketAuto = endpoint.SocketAuto
+
+// MetricsConfig configures a port that serves only GET /metrics, /livez and /readyz. It serves them
+// to anyone, without a token or TLS.
+type MetricsConfig struct {
+	Addr string `yaml:"addr"` // HOST:PORT, such as 0.0.0.0:7981; default: no such port
 }
 
 // HTTPTLS has the files for serving the endpoint over TLS.

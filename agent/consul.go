@@ -8,6 +8,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/catalog"
 	"github.com/peerhq/peer/agent/internal/consul"
 	"github.com/peerhq/peer/agent/internal/election"
+	"github.com/peerhq/peer/agent/internal/endpoint"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/describe"
@@ -29,7 +30,7 @@ func (a *Agent) startConsul(r resolved) error {
 	}
 	l, err := a.cfg.Seams.Listen(context.Background(), "tcp", c.Addr)
 	if err != nil {
-		return explainListen("consul.addr", naming.Choose("Config.Consul.Addr", "--consul"), c.Addr, err)
+		return endpoint.ExplainListen("consul.addr", naming.Choose("Config.Consul.Addr", "--consul"), c.Addr, err)
 	}
 	logger := a.logger.Named("consul")
 	api := consul.New(consulSource{a.membership}, consul.WriteHandler{
@@ -45,10 +46,10 @@ func (a *Agent) startConsul(r resolved) error {
 		TCP:         l,
 		Addr:        c.Addr,
 		TCPOnly:     true,
-		Policy:      httpserver.Policy{AllowedHosts: a.cfg.HTTP.AllowedHosts, Token: r.token, Access: r.access},
+		Policy:      a.cfg.httpPolicy(r),
 		ReadWaiters: a.cfg.HTTP.ReadWaiters,
-		Conns:       a.endpoint.listeners.Conns,
-		Limits:      a.endpoint.limits,
+		Conns:       a.endpoint.Conns(),
+		Limits:      a.limits,
 		Version:     a.cfg.Version,
 		Logger:      logger,
 	}, api)

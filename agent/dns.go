@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/catalog"
 	"github.com/peerhq/peer/agent/internal/dns"
 	"github.com/peerhq/peer/agent/internal/election"
+	"github.com/peerhq/peer/agent/internal/endpoint"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/base/naming"
@@ -58,12 +59,12 @@ func (d *dnsEndpoint) open(c DNSConfig) (*dnsServer, error) {
 	}
 	tcp, err := d.membership.cfg.Seams.Listen(context.Background(), "tcp", c.Addr)
 	if err != nil {
-		return nil, explainListen("dns.addr", naming.Choose("Config.DNS.Addr", "--dns"), c.Addr, err)
+		return nil, endpoint.ExplainListen("dns.addr", naming.Choose("Config.DNS.Addr", "--dns"), c.Addr, err)
 	}
 	udp, err := new(net.ListenConfig).ListenPacket(context.Background(), "udp", tcp.Addr().String())
 	if err != nil {
 		tcp.Close()
-		return nil, explainListen("dns.addr", naming.Choose("Config.DNS.Addr", "--dns"), c.Addr, err)
+		return nil, endpoint.ExplainListen("dns.addr", naming.Choose("Config.DNS.Addr", "--dns"), c.Addr, err)
 	}
 	s, err := dns.Start(dns.Config{
 		UDP: udp, TCP: tcp, Domain: c.Domain, Limit: c.ARecordLimit, Logger: d.membership.logger.Named("dns"),

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/endpoint"
 )
 
 // part is one component of a running agent, with the functions that start and stop it.
@@ -34,7 +35,7 @@ const stopTimeout = 5 * time.Second
 // lifecycle starts the parts of an agent in order, and stops them once, in reverse order.
 type lifecycle struct {
 	membership *membership // holds the agent's phase
-	endpoint   *endpoint
+	endpoint   *endpoint.Endpoint
 	logger     hclog.Logger
 
 	running   []part
@@ -74,7 +75,7 @@ func (l *lifecycle) endOnce(f func()) {
 // stop stops the parts gracefully.
 func (l *lifecycle) stop(ctx context.Context) error {
 	l.endOnce(func() {
-		l.endpoint.markStopping()
+		l.endpoint.MarkStopping()
 		l.membership.phase.Store(api.PhaseLeaving)
 		ctx, cancel := context.WithTimeout(ctx, stopTimeout)
 		defer cancel()

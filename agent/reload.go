@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/config"
 	"github.com/peerhq/peer/agent/internal/diskqueue"
+	"github.com/peerhq/peer/agent/internal/endpoint"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/cluster"
@@ -29,7 +30,7 @@ type reloader struct {
 	cfg        *Config // the settings at the start
 	logger     hclog.Logger
 	log        *logging
-	endpoint   *endpoint
+	endpoint   *endpoint.Endpoint
 	membership *membership
 	dns        *dnsEndpoint
 
@@ -63,7 +64,7 @@ func (r *reloader) serve(consul *httpserver.Server, backend httpapi.Agent) error
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.consul = consul
-	return r.endpoint.serve(backend)
+	return r.endpoint.Serve(backend)
 }
 
 // ProfilingEnabled reports whether programs at the unix socket may profile the process.
@@ -216,19 +217,17 @@ func (r *reloader) apply(ctx context.Context, next Config) (config.Changes, erro
 	if r.log.setConfigured(merged.Log.Level) {
 		changes.MarkApplied("log.level")
 	}
-	r.endpoint.tls.Store(res.tls)
-	errs := []error{r.membership.cluster.SetSeeds(merged.Join)}
-	for _, h := range []*httpserver.Server{r.endpoint.server.Server, r.consul} {
-		if h != nil {
-			h.SetPolicy(httpserver.Policy{AllowedHosts: merged.HTTP.AllowedHosts, Token: res.token, Access: res.access})
-		}
+	r.endpoint.Reconfigure(merged.httpPolicy(res), res.tls)
+	if r.consul != nil {
+		r.consul.SetPolicy(merged.httpPolicy(res))
 	}
+	err = r.membership.cluster.SetSeeds(merged.Join)
 	dns.configure(merged.DNS)
 	if was := r.dns.server.Swap(dns); was != dns {
 		_ = was.Close(ctx) // waits for the queries in progress
 	}
 	r.membership.registry.Sync()
-	return changes, errors.Join(errs...)
+	return changes, err
 }
 
 // effective returns the current settings, including the changes that operators have

@@ -1,4 +1,4 @@
-package agent
+package endpoint
 
 import (
 	"context"
@@ -24,15 +24,13 @@ import (
 	"github.com/peerhq/peer/internal/base/retry"
 )
 
-// SocketAuto is the default http.socket of `peer agent`. It selects peer.sock in the first
-// writable directory of api.SocketDirs. If another agent of this host uses that socket, it
-// selects NAME.sock, where NAME is the member's name.
+// SocketAuto lets the Endpoint choose the path of its socket.
 const SocketAuto = "auto"
 
 // listenSocket opens the configured unix socket. If SocketAuto finds no path, it logs a
 // warning and returns nil: the agent starts without a socket.
-func (e *endpoint) listenSocket() (net.Listener, string, error) {
-	path := e.cfg.HTTP.Socket
+func (e *Endpoint) listenSocket() (net.Listener, string, error) {
+	path := e.cfg.Socket
 	switch path {
 	case "", "none":
 		return nil, "", nil
@@ -52,7 +50,7 @@ func (e *endpoint) listenSocket() (net.Listener, string, error) {
 			l, err := e.listenAt(path)
 			if err == nil {
 				if name != "peer" {
-					e.logger.Warn("another agent on this host uses the default socket; connect to this agent with "+
+					e.cfg.Logger.Warn("another agent on this host uses the default socket; connect to this agent with "+
 						naming.Choose("the address from Agent.Socket", "--addr"), "socket", path)
 				}
 				return l, path, nil
@@ -63,7 +61,7 @@ func (e *endpoint) listenSocket() (net.Listener, string, error) {
 	if errs == nil {
 		return nil, "", nil // this system has no default directory
 	}
-	e.logger.Warn("failed to open a unix socket; operators need a token",
+	e.cfg.Logger.Warn("failed to open a unix socket; operators need a token",
 		"err", text.OneLine(errors.Join(errs...)), "fix", "choose a path with "+naming.Socket())
 	return nil, "", nil
 }
@@ -83,12 +81,12 @@ func makeSocketDir(dir string) error {
 // listenAt opens the unix socket at path, and replaces one that a crashed agent has left.
 // Every user may connect, because each request is authorized by the uid that the kernel
 // reports.
-func (e *endpoint) listenAt(path string) (net.Listener, error) {
-	l, err := e.cfg.Seams.Listen(context.Background(), "unix", path)
+func (e *Endpoint) listenAt(path string) (net.Listener, error) {
+	l, err := e.cfg.Listen(context.Background(), "unix", path)
 	if neterr.AddrInUse(err) {
 		if c, dialErr := net.DialTimeout("unix", path, time.Second); dialErr == nil {
 			c.Close()
-			return nil, explainListen("http.socket", naming.Socket(), path, err)
+			return nil, ExplainListen("http.socket", naming.Socket(), path, err)
 		}
 		if fi, statErr := os.Lstat(path); statErr == nil {
 			if fi.Mode().Type() != fs.ModeSocket {
@@ -99,10 +97,10 @@ func (e *endpoint) listenAt(path string) (net.Listener, error) {
 				return nil, fmt.Errorf("remove the socket that an earlier agent left: %w", err)
 			}
 		}
-		l, err = e.cfg.Seams.Listen(context.Background(), "unix", path)
+		l, err = e.cfg.Listen(context.Background(), "unix", path)
 	}
 	if err != nil {
-		return nil, explainListen("http.socket", naming.Socket(), path, err)
+		return nil, ExplainListen("http.socket", naming.Socket(), path, err)
 	}
 	if err := os.Chmod(path, 0o666); err != nil {
 		l.Close()
@@ -121,14 +119,14 @@ const (
 
 // maintainSocket keeps the unix socket in place, and tells new clients that an agent is running
 // (see package restart), until stop is called.
-func (e *endpoint) maintainSocket() (stop func()) {
+func (e *Endpoint) maintainSocket() (stop func()) {
 	rl, ok := e.listeners.Socket.(*recreatingListener)
 	if !ok {
 		return func() {}
 	}
 	err := restart.MarkAlive(rl.path)
 	if err != nil {
-		e.logger.Warn("failed to create a file next to the unix socket; new clients will not wait for a restart",
+		e.cfg.Logger.Warn("failed to create a file next to the unix socket; new clients will not wait for a restart",
 			"err", err, "fix", "let the agent's user create that file")
 	}
 	ctx, cancel := context.WithCancel(context.Background())
@@ -148,8 +146,8 @@ func (e *endpoint) maintainSocket() (stop func()) {
 	}
 }
 
-// markStopping tells new clients that the refusals which follow may be part of a restart.
-func (e *endpoint) markStopping() {
+// MarkStopping tells new clients that the refusals which follow may be part of a restart.
+func (e *Endpoint) MarkStopping() {
 	if e.socket != "" {
 		retry.WaitAtMost(markTimeout, func() { _ = restart.MarkStopping(e.socket) })
 	}
@@ -171,13 +169,13 @@ type recreatingListener struct {
 
 // newRecreatingListener wraps l in a recreatingListener. Other kinds of listeners, which tests
 // use, are returned unchanged.
-func (e *endpoint) newRecreatingListener(l net.Listener, path string) net.Listener {
+func (e *Endpoint) newRecreatingListener(l net.Listener, path string) net.Listener {
 	u, ok := l.(*net.UnixListener)
 	if !ok {
 		return l
 	}
-	return &recreatingListener{path: path, logger: e.logger, current: u, listen: func() (net.Listener, error) {
-		if err := makeSocketDir(filepath.Dir(path)); err != nil && e.cfg.HTTP.Socket == SocketAuto {
+	return &recreatingListener{path: path, logger: e.cfg.Logger, current: u, listen: func() (net.Listener, error) {
+		if err := makeSocketDir(filepath.Dir(path)); err != nil && e.cfg.Socket == SocketAuto {
 			return nil, err
 		}
 		return e.listenAt(path) // fails if the directory could not be created

@@ -1,10 +1,12 @@
-package agent
+// Package endpoint owns the listeners of an agent's HTTP API: its TCP port, its unix socket and the
+// metrics port. They open early in the agent's start, so that a port in use is an error before the agent
+// joins its cluster, and serve requests once all other components run.
+package endpoint
 
 import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,15 +23,23 @@ import (
 	"github.com/peerhq/peer/internal/base/naming"
 	"github.com/peerhq/peer/internal/base/neterr"
 	"github.com/peerhq/peer/internal/base/sandbox"
-	"github.com/peerhq/peer/internal/base/secret"
 )
 
-// endpoint is the local HTTP endpoint. Its listeners open early in the agent's start (listen),
-// and its server starts after all other components (serve).
-type endpoint struct {
-	cfg    *Config
-	logger hclog.Logger
-	limits *access.LimitLog
+// Config says where an Endpoint listens.
+type Config struct {
+	Addr        string // HOST:PORT or "none"
+	Socket      string // a path, SocketAuto, or "none" or "" for no socket
+	Name        string // the member's
+	Version     string
+	ReadWaiters int
+	Listen      func(ctx context.Context, network, addr string) (net.Listener, error)
+	Limits      *access.LimitLog
+	Logger      hclog.Logger
+}
+
+// Endpoint is the local HTTP endpoint. Call Listen, Serve and Close in that order.
+type Endpoint struct {
+	cfg Config
 
 	listeners       httpserver.Config // the server's configuration, including its open listeners
 	tcpAddr, socket string            // the listening address and socket path; either may be empty
@@ -38,28 +48,47 @@ type endpoint struct {
 	stopMaintenance func() // set together with server
 }
 
-func (e *endpoint) addr() string { return cmp.Or(e.tcpAddr, e.socket) }
+// New returns an Endpoint that does not listen yet.
+func New(cfg Config) *Endpoint { return &Endpoint{cfg: cfg} }
 
-// listen opens the endpoint's listeners. After an error none is open.
-func (e *endpoint) listen(r resolved) error {
+// TCPAddr returns the address of the TCP listener, or "".
+func (e *Endpoint) TCPAddr() string { return e.tcpAddr }
+
+// Socket returns the path of the unix socket, or "".
+func (e *Endpoint) Socket() string { return e.socket }
+
+// Addr returns TCPAddr, or else Socket.
+func (e *Endpoint) Addr() string { return cmp.Or(e.tcpAddr, e.socket) }
+
+// Conns returns the pool of connections, which the agent's other servers share.
+func (e *Endpoint) Conns() *access.Pool { return e.listeners.Conns }
+
+// Reconfigure changes the settings of a serving Endpoint. It cannot turn TLS on or off.
+func (e *Endpoint) Reconfigure(policy httpserver.Policy, certs *tls.Config) {
+	e.tls.Store(certs)
+	e.server.SetPolicy(policy)
+}
+
+// Listen opens the listeners. certs is nil for plain HTTP. After an error none is open.
+func (e *Endpoint) Listen(policy httpserver.Policy, certs *tls.Config) error {
 	hc := &e.listeners
 	*hc = httpserver.Config{
-		Addr:        e.cfg.HTTP.Addr,
-		Policy:      httpserver.Policy{AllowedHosts: e.cfg.HTTP.AllowedHosts, Token: r.token, Access: r.access},
-		ReadWaiters: e.cfg.HTTP.ReadWaiters,
+		Addr:        e.cfg.Addr,
+		Policy:      policy,
+		ReadWaiters: e.cfg.ReadWaiters,
 		Conns:       httpserver.NewConnPool(),
-		Limits:      e.limits,
+		Limits:      e.cfg.Limits,
 		Version:     e.cfg.Version,
-		Logger:      e.logger.Named("http"),
+		Logger:      e.cfg.Logger.Named("http"),
 	}
-	if r.tls != nil {
-		e.tls.Store(r.tls)
+	if certs != nil {
+		e.tls.Store(certs)
 		hc.TLS = &tls.Config{MinVersion: tls.VersionTLS13, GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return e.tls.Load(), nil }}
 	}
-	if e.cfg.HTTP.Addr != "none" {
-		l, err := e.cfg.Seams.Listen(context.Background(), "tcp", e.cfg.HTTP.Addr)
+	if e.cfg.Addr != "none" {
+		l, err := e.cfg.Listen(context.Background(), "tcp", e.cfg.Addr)
 		if err != nil {
-			return explainListen("http.addr", naming.Choose("Config.HTTP.Addr", "--http"), e.cfg.HTTP.Addr, err)
+			return ExplainListen("http.addr", naming.Choose("Config.HTTP.Addr", "--http"), e.cfg.Addr, err)
 		}
 		hc.TCP = l
 		e.tcpAddr = l.Addr().String()
@@ -84,7 +113,8 @@ func (e *endpoint) listen(r resolved) error {
 	return nil
 }
 
-func (e *endpoint) serve(backend httpapi.Agent) (err error) {
+// Serve starts the server.
+func (e *Endpoint) Serve(backend httpapi.Agent) (err error) {
 	e.server, err = httpapi.Start(e.listeners, backend)
 	if err != nil {
 		return err
@@ -93,7 +123,8 @@ func (e *endpoint) serve(backend httpapi.Agent) (err error) {
 	return nil
 }
 
-func (e *endpoint) close(ctx context.Context) error {
+// Close stops the server, or closes the listeners if there is none.
+func (e *Endpoint) Close(ctx context.Context) error {
 	if e.server == nil {
 		closeAll(e.listeners.TCP, e.listeners.Socket)
 		return nil
@@ -111,9 +142,9 @@ func closeAll(listeners ...net.Listener) {
 	}
 }
 
-// explainListen adds a suggested fix to err, the error of listening at addr. path is the YAML key
+// ExplainListen adds a suggested fix to err, the error of listening at addr. path is the YAML key
 // of the setting that addr comes from, such as http.addr, and flag is its command-line flag.
-func explainListen(path, flag, addr string, err error) error {
+func ExplainListen(path, flag, addr string, err error) error {
 	var fix string
 	if path == "http.socket" {
 		fix = sandbox.Hint(filepath.Dir(addr), err)
@@ -133,29 +164,4 @@ func explainListen(path, flag, addr string, err error) error {
 		err = fmt.Errorf("%s: %w", addr, err)
 	}
 	return config.Wrong(path, err)
-}
-
-// loadTLS reads the endpoint's certificate, and the CA of client certificates if there is
-// one. It returns nil if c has no certificate.
-func loadTLS(c HTTPTLS) (*tls.Config, error) {
-	if c.CertFile == "" || c.KeyFile == "" {
-		return nil, nil
-	}
-	cert, err := secret.LoadKeyPair(c.CertFile, c.KeyFile)
-	if err != nil {
-		return nil, err
-	}
-	out := &tls.Config{Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13}
-	if c.ClientCAFile != "" {
-		pem, err := secret.ReadPEM(c.ClientCAFile)
-		if err != nil {
-			return nil, config.Wrong("http.tls.client_ca_file", err)
-		}
-		out.ClientCAs = x509.NewCertPool()
-		if !out.ClientCAs.AppendCertsFromPEM(pem) {
-			return nil, config.Wrong("http.tls.client_ca_file", fmt.Errorf("%s has no certificate in PEM format", c.ClientCAFile))
-		}
-		out.ClientAuth = tls.RequireAndVerifyClientCert
-	}
-	return out, nil
 }

@@ -1,6 +1,6 @@
 //go:build !unix
 
-package agent
+package endpoint
 
 // groupMayEnter is always true, because this system has no modes for groups.
 func groupMayEnter(string, int) bool { return true }

@@ -1,4 +1,4 @@
-package agent
+package endpoint
 
 import (
 	"io"
@@ -52,8 +52,8 @@ func TestMetricsPortFinishesScrapesButDoesNotWaitForIdleClients(t *testing.T) {
 			}
 			defer local.Close(t.Context())
 			l := make(pipeListener)
-			port := &metricsPort{endpoint: &endpoint{cfg: &Config{}, logger: hclog.NewNullLogger(), server: local}, listener: l}
-			if err := port.serve(); err != nil {
+			port := &MetricsPort{Endpoint: &Endpoint{cfg: Config{Logger: hclog.NewNullLogger()}, server: local}, listener: l}
+			if err := port.Serve(); err != nil {
 				t.Fatal(err)
 			}
 			client, server := net.Pipe()
@@ -70,7 +70,7 @@ func TestMetricsPortFinishesScrapesButDoesNotWaitForIdleClients(t *testing.T) {
 
 			time.Sleep(stopAt)
 			began := time.Now()
-			err = port.close(t.Context())
+			err = port.Close(t.Context())
 			if took := time.Since(began); err != nil || took > tt.atMost {
 				t.Errorf("%s: close = %v after %v, want nil within %v", tt.name, err, took, tt.atMost)
 			}

@@ -1,21 +1,21 @@
-package agent
+package endpoint
 
 import (
 	"fmt"
 	"path/filepath"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
-// closedSocketWarnings warns if a directory keeps the members of an access group from the socket. They
+// ClosedSocketWarnings warns if a directory keeps the members of an access group from the socket. They
 // then connect over TCP, where the agent cannot identify them. The agent leaves the directory alone,
 // because opening it would grant access that nobody asked for.
-func closedSocketWarnings(groups AccessConfig, socket string) []api.Warning {
-	if socket == "" || groups == (AccessConfig{}) {
+func ClosedSocketWarnings(policy access.Policy, socket string) []api.Warning {
+	if socket == "" {
 		return nil
 	}
-	policy := groups.resolve()
 	for _, gid := range []*int{policy.UserGroup, policy.OperatorGroup} {
 		if gid == nil {
 			continue
