@@ -80,6 +80,19 @@ func TestNodeBatchKeepsItsLocks(t *testing.T) {
 	inNodeProject(t, func(h *host) { h.runTool("node", "busy.mjs", testenv.Binary(h)) })
 }
 
+func TestNodeThreadRenewsInSpiteOfTrouble(t *testing.T) {
+	inNodeProject(t, func(h *host) {
+		var programs []*process
+		for _, trouble := range []string{"removed-directory", "failed-thread", "address-limit"} {
+			programs = append(programs, h.start(h.env, "env", "--chdir", h.dir, "node", "thread.mjs", trouble))
+		}
+		for _, p := range programs {
+			p.expect("kept")
+			p.exits()
+		}
+	})
+}
+
 func TestNodeManualPageProgramsRun(t *testing.T) {
 	inNodeProject(t, func(h *host) {
 		unused := nodePagePrograms()

@@ -9,6 +9,7 @@ const { resultOf, segment } = require("./http.js");
 const { acquire, withLock } = require("./lock.js");
 const { only, optionsAndWork, signalIn } = require("./options.js");
 const { reportable, Reporter } = require("./report.js");
+const { keepThreadFor } = require("./standby.js");
 const { Transport } = require("./transport.js");
 const { Waiter } = require("./waiter.js");
 const { watch } = require("./watch.js");
@@ -27,6 +28,7 @@ class Agent {
   constructor(options = {}) {
     this.#transport = new Transport(only(options, "address", "token", "tls", "timeout"));
     this.#reporter = new Reporter(this.#transport);
+    keepThreadFor(this.#transport); // a lease keeps its transport, even if the Agent is dropped
   }
 
   /** @type {api.Agent["close"]} */

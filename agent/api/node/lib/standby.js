@@ -4,12 +4,13 @@
 // synchronous code can read it. lease.js decides what that means. A process has one such thread.
 "use strict";
 
-const { threads, timers } = require("./builtins.js");
+const { threads } = require("./builtins.js");
 const { warn } = require("./errors.js");
 const { ENDED, EXPIRES_AT, SOURCE, STOP_AT } = require("./standby-thread.js");
-const { now, unref } = require("./waiting.js");
+const { now } = require("./waiting.js");
 
-const IDLE_CHECK = 60_000; // the thread ends if no lock was held between two checks
+const RESTART_PAUSE = 1000; // a start that keeps failing would otherwise keep a core busy
+const CODE_RANGE_MB = 8; // V8 reserves hundreds by default, and aborts the process if `ulimit -v` forbids that
 
 /**
  * @typedef {object} Task
@@ -26,9 +27,30 @@ const IDLE_CHECK = 60_000; // the thread ends if no lock was held between two ch
 
 /** @type {import("node:worker_threads").Worker | undefined} */
 let thread;
-let failed = false;
-let active = 0; // tasks
-let recentlyUsed = false;
+let failedAt = -Infinity;
+/** @type {unknown} why the last thread failed */
+let failure;
+let warned = false;
+let activeTasks = 0;
+let owners = 0;
+// A test runner may load this module once for each of hundreds of files.
+const collectedOwners = new FinalizationRegistry(() => {
+  owners--;
+  if (owners > 0) return;
+  thread?.terminate();
+  thread = undefined;
+});
+
+/**
+ * Starts the thread, and keeps it until owner is garbage. It must not wait for the first lock, because
+ * Node cannot start a thread once a deployment has removed the working directory.
+ * @param {object} owner @returns {void}
+ */
+function keepThreadFor(owner) {
+  owners++;
+  collectedOwners.register(owner, undefined);
+  ensureThread();
+}
 
 /** One task of the thread. */
 class Standby {
@@ -37,13 +59,14 @@ class Standby {
 
   /** @param {Task} task @param {number} stopAt */
   constructor(task, stopAt) {
-    active++;
+    activeTasks++;
     this.stopAt(stopAt);
+    ensureThread();
     try {
-      if (!failed) thread ??= startThread();
-      thread?.postMessage({ ...task, cells: this.#cells, postedAt: now() });
+      if (thread) thread.postMessage({ ...task, cells: this.#cells, postedAt: now() });
+      else warnOnce(failure);
     } catch (error) {
-      giveUp(error);
+      warnOnce(error);
     }
   }
 
@@ -67,8 +90,7 @@ class Standby {
     if (this.#stopped) return;
     this.stopAt(0);
     this.#stopped = true;
-    active--;
-    recentlyUsed = true;
+    activeTasks--;
   }
 
   /** @returns {number} */
@@ -77,28 +99,43 @@ class Standby {
   }
 }
 
+/** @returns {void} */
+function ensureThread() {
+  if (thread || now() - failedAt < RESTART_PAUSE) return;
+  try {
+    thread = startThread();
+  } catch (error) {
+    recordFailure(error);
+  }
+}
+
 /** @returns {import("node:worker_threads").Worker} */
 function startThread() {
   // The application's options could preload its own modules, or turn SOURCE into an ES module.
-  const worker = new threads.Worker(SOURCE, { eval: true, execArgv: [], env: { ...process.env, NODE_OPTIONS: "" } });
-  worker.on("error", giveUp);
+  const env = { ...process.env, NODE_OPTIONS: "" };
+  const worker = new threads.Worker(SOURCE, { eval: true, execArgv: [], env, resourceLimits: { codeRangeSizeMb: CODE_RANGE_MB } });
+  worker.on("error", (error) => {
+    if (thread === worker) recordFailure(error);
+  });
   worker.unref();
-  const idleCheck = timers.setInterval(() => {
-    const idle = active === 0 && !recentlyUsed;
-    recentlyUsed = false;
-    if (!idle) return;
-    timers.clearInterval(idleCheck);
-    thread = undefined;
-    worker.terminate();
-  }, IDLE_CHECK);
-  unref(idleCheck);
   return worker;
 }
 
-/** @param {unknown} error @returns {void} */
-function giveUp(error) {
-  if (!failed) warn("failed to use a worker thread, so locks are not renewed while the event loop is blocked", error);
-  failed = true;
+/**
+ * Makes a later task start a new thread. Each renewal by the event loop creates such a task.
+ * @param {unknown} error @returns {void}
+ */
+function recordFailure(error) {
+  thread = undefined;
+  failure = error;
+  failedAt = now();
+  if (activeTasks > 0) warnOnce(error);
 }
 
-module.exports = { Standby };
+/** @param {unknown} error @returns {void} */
+function warnOnce(error) {
+  if (!warned) warn("failed to use a worker thread, so locks are not renewed while the event loop is blocked", error);
+  warned = true;
+}
+
+module.exports = { keepThreadFor, Standby };
