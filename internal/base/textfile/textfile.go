@@ -3,11 +3,12 @@
 package textfile
 
 import (
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"io"
-
-	"golang.org/x/text/encoding/unicode"
-	"golang.org/x/text/transform"
+	"unicode/utf16"
+	"unicode/utf8"
 )
 
 // ErrTooLarge means that the input of Read exceeds its limit.
@@ -28,6 +29,23 @@ func Read(r io.Reader, limit int) ([]byte, error) {
 // Decode removes a byte order mark, and converts data to UTF-8 if the mark says UTF-16. Without a mark, data
 // stays as it is.
 func Decode(data []byte) []byte {
-	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // invalid UTF-16 becomes U+FFFD
-	return text
+	switch {
+	case bytes.HasPrefix(data, []byte("\xff\xfe")):
+		return decodeUTF16(data[2:], binary.LittleEndian)
+	case bytes.HasPrefix(data, []byte("\xfe\xff")):
+		return decodeUTF16(data[2:], binary.BigEndian)
+	}
+	return bytes.TrimPrefix(data, []byte("\ufeff"))
+}
+
+// decodeUTF16 turns an unpaired surrogate or a last odd byte into U+FFFD.
+func decodeUTF16(data []byte, order binary.ByteOrder) []byte {
+	var units []uint16
+	for ; len(data) >= 2; data = data[2:] {
+		units = append(units, order.Uint16(data))
+	}
+	if len(data) > 0 {
+		units = append(units, utf8.RuneError)
+	}
+	return []byte(string(utf16.Decode(units)))
 }
