@@ -38,7 +38,7 @@ const releaseTimeout = 8 * time.Second
 // during the first five seconds of an outage, provided that c has reached the agent before, or that
 // an agent was serving at c's unix socket moments ago. Otherwise, as on a first call over TCP, it
 // retries only within a positive o.Wait, and for at most five seconds. In the program's first minute,
-// a call with neither o.Wait nor a deadline also waits for an agent that has not started yet.
+// a call with neither o.Wait nor a deadline also waits for an agent that has not run since the boot.
 func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx context.Context, fence uint64) error) (err error) {
 	if o.AtMost < 0 {
 		return KindBadRequest.Problem(fmt.Sprintf("LockOptions.AtMost is negative (%v)", o.AtMost), "use a positive duration, or 0 for no limit")

@@ -51,7 +51,10 @@ func (o *outageTracker) mayBeBoot() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	age := time.Since(restart.ProgramStart) // negative under testing/synctest
-	return !o.reached && age.Abs() < restart.BootWindow
+	if o.reached || age.Abs() >= restart.BootWindow {
+		return false
+	}
+	return !slices.ContainsFunc(o.addr.sockets(), restart.RanSinceBoot)
 }
 
 // agentDown reports whether a restart of the agent can cause err.

@@ -57,9 +57,13 @@ class Outage {
     this.#unjoinedSince = Infinity;
   }
 
-  /** @param {number} age of the program @returns {boolean} whether the agent may not have started yet, as at boot */
-  mayBeBoot(age) {
-    return !this.#reached && age < BOOT_WINDOW;
+  /**
+   * @param {number} programAge @param {number} uptime @param {Evidence[]} evidence
+   * @returns {boolean} whether the agent may not have started yet; one that has run since the boot has stopped
+   */
+  mayBeBoot(programAge, uptime, evidence) {
+    const ranSinceBoot = evidence.some((agent) => agent.sinceAlive < uptime);
+    return !this.#reached && !ranSinceBoot && programAge < BOOT_WINDOW;
   }
 
   /** @returns {boolean} whether this is the first wait for such an agent */

@@ -4,6 +4,7 @@
 /** @import { Endpoint } from "./address.js" */
 /** @import { Request, Response } from "./http.js" */
 const { Backpressure } = require("./backpressure.js");
+const { os } = require("./builtins.js");
 const { currentToken } = require("./credentials.js");
 const { errorOf, hasType, PeerError, typeOf } = require("./errors.js");
 const { readEvidence } = require("./evidence.js");
@@ -43,6 +44,12 @@ class Transport {
     const { ca, cert, key } = this.#link.tls ?? {};
     const options = requestOptions(via, request, currentToken(this.#token));
     return { request: { ...options, ca, cert, key }, body: JSON.stringify(request.body) };
+  }
+
+  /** @returns {boolean} the result of Outage.mayBeBoot for the current time and evidence */
+  mayBeBoot() {
+    const programAge = now(); // that clock starts with the program
+    return this.outage.mayBeBoot(programAge, os.uptime() * 1000, this.#link.socketPaths().map(readEvidence));
   }
 
   /**

@@ -98,7 +98,7 @@ class Waiter {
   /** @param {Unavailable} error @returns {boolean} */
   #awaitsBoot(error) {
     const { outage } = this.#transport;
-    const waits = this.#wait === FOREVER && isNoListener(error) && outage.mayBeBoot(now()); // the clock starts with the program
+    const waits = this.#wait === FOREVER && isNoListener(error) && this.#transport.mayBeBoot();
     if (waits && outage.recordBootWait()) warn(`lock "${this.name}" waits up to a minute for the agent to start`, error);
     return waits;
   }

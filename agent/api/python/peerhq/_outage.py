@@ -55,9 +55,10 @@ class Outage:
     def record_joined(self) -> None:
         self._unjoined_since = math.inf
 
-    def may_be_boot(self, age: float) -> bool:
-        """Reports whether the agent may not have started yet, as at boot. `age` is that of the program."""
-        return not self._reached and age < BOOT_WINDOW
+    def may_be_boot(self, program_age: float, uptime: float, evidence: Iterable[Evidence]) -> bool:
+        """Reports whether the agent may not have started yet. One that has run since the boot has stopped."""
+        ran_since_boot = any(agent.since_alive < uptime for agent in evidence)
+        return not self._reached and not ran_since_boot and program_age < BOOT_WINDOW
 
     def record_boot_wait(self) -> bool:
         """Reports whether this is the first wait for such an agent."""

@@ -57,6 +57,12 @@ class Transport:
             while True:
                 self._idle.pop().close()
 
+    def may_be_boot(self, program_age: float) -> bool:
+        """Applies `Outage.may_be_boot` to the current time and evidence."""
+        uptime = now()  # that clock starts at the boot
+        evidence = map(read_evidence, self._dialer.socket_paths())
+        return self.outage.may_be_boot(program_age, uptime, evidence)
+
     def may_be_restart(self, error: PeerError, has_wait: bool = False) -> bool:
         """Applies `Outage.may_be_restart` to the current time and evidence."""
         evidence = map(read_evidence, self._dialer.socket_paths())

@@ -90,9 +90,8 @@ class Waiter:
             raise
 
     def _awaits_boot(self, error: Unavailable) -> bool:
-        outage = self._transport.outage
-        waits = self._wait == FOREVER and is_no_listener(error) and outage.may_be_boot(now() - STARTED)
-        if waits and outage.record_boot_wait():
+        waits = self._wait == FOREVER and is_no_listener(error) and self._transport.may_be_boot(now() - STARTED)
+        if waits and self._transport.outage.record_boot_wait():
             log.warning("lock %r waits up to a minute for the agent to start: %s", self.name, error)
         return waits
 
