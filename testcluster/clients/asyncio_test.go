@@ -38,3 +38,11 @@ func TestLockLossDoesNotSuppressTaskCancellation(t *testing.T) {
 		p.expect("aborted")
 	})
 }
+
+func TestClosedEventLoopEndsTheLockOfABlockOnly(t *testing.T) {
+	inEach(t, asyncio, func(h *host) {
+		p := h.start(append(h.env, "PYTHONPATH=../../agent/api/python"), "python3", "-uB", "testdata/closed_loop.py")
+		h.takeOver(p.acquired())
+		p.release()
+	})
+}

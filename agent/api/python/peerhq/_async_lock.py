@@ -5,6 +5,7 @@ import contextlib
 import sys
 from typing import Any
 
+from ._errors import log
 from ._lease import Lease
 from ._lost import AsyncLostEvent, follow
 from ._renewer import Renewal
@@ -76,6 +77,8 @@ class AsyncLock:
         return self
 
     async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, *_: object) -> None:
+        if kind is GeneratorExit and self._abandoned():
+            return  # the garbage collector is closing the task, which cannot await anything
         cancelled_by_loss = self._block is not None and self._block.end()
         lease = await self._release()
         interrupted = cancelled_by_loss and kind is asyncio.CancelledError
@@ -102,12 +105,18 @@ class AsyncLock:
         return lease
 
     async def _renew(self, lease: Lease, holder: asyncio.AbstractEventLoop) -> None:
-        await lease.keep()
+        await lease.keep(self._abandoned)
         if not lease.lost:
             return
+        if self._abandoned():
+            log.warning("stopped renewing lock %r, because its event loop was closed inside the block", self.name)
         with contextlib.suppress(RuntimeError):  # the holder's loop is closed
             holder.call_soon_threadsafe(self._report_loss)
         lease.warn_if_exceeded()
+
+    def _abandoned(self) -> bool:
+        """Reports whether the block can never continue. After a plain `acquire`, another loop may release."""
+        return self._block is not None and self._block.loop.is_closed()
 
     def _report_loss(self) -> None:
         if not self._lease:
@@ -123,6 +132,7 @@ class _Block:
     def __init__(self) -> None:
         task = asyncio.current_task()
         assert task
+        self.loop = task.get_loop()
         self._task: asyncio.Task[Any] = task
         self._cancelled = False
         if sys.version_info >= (3, 11):

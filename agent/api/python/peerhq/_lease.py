@@ -3,6 +3,7 @@
 import functools
 import math
 import os
+from collections.abc import Callable
 from typing import Any
 
 from ._clock import now
@@ -99,10 +100,10 @@ class Lease:
         if not self.held:
             raise self.loss()
 
-    async def keep(self) -> None:
-        """Renews the lease until it is lost or released."""
+    async def keep(self, abandoned: Callable[[], bool] = lambda: False) -> None:
+        """Renews the lease until it is lost or released. Once it is `abandoned`, it counts as lost."""
         when_due = True  # the agent responds when the renewal is due, or at once when the lock is lost
-        while self.held:
+        while self.held and not abandoned():
             sent = now()
             try:
                 renewal = await self._call("renew", self._deadline, wait=when_due)
