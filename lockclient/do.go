@@ -11,8 +11,9 @@ import (
 // Do runs f while it holds the lock name. It waits for the lock as Acquire does, calls f
 // and releases the lock, also if f panics. The context of f ends with ctx, or when the
 // lock is lost, with a *LostError as its cause; then f must stop its work. Do returns f's
-// error joined with the error of losing or releasing the lock, so nil means that f
-// succeeded and held the lock to its end. If Close has released it, the error is ErrClosed.
+// error joined with the error of losing the lock, so nil means that f succeeded and held
+// the lock to its end. If Close has released it, the error is ErrClosed. If only the release
+// fails, Do logs a warning, and the lock expires.
 func (c *Client) Do(ctx context.Context, name string, f func(context.Context, *Lock) error, opts ...Option) (err error) {
 	l, err := c.Acquire(ctx, name, opts...)
 	if err != nil {
@@ -100,13 +101,18 @@ func (l *Lock) run(ctx context.Context, f func(context.Context, *Lock) error) er
 	return f(inner, l)
 }
 
-// releaseAfterRun releases l after run has returned. It returns ErrClosed if Close has released l
-// first.
+// releaseAfterRun releases l after run has returned. It returns an error only if l was lost, or if Close
+// has released it first. After any other error, a caller would repeat work that is done.
 func (l *Lock) releaseAfterRun(ctx context.Context) error {
 	if errors.Is(l.Err(), ErrReleased) && l.client.closing.Load() {
 		return ErrClosed
 	}
-	return l.Release(ctx)
+	err := l.Release(ctx)
+	if err == nil || errors.Is(err, ErrLost) {
+		return err
+	}
+	l.client.cfg.Logger.Warn("failed to release a lock, which will expire", "lock", l.req.name, "err", err)
+	return nil
 }
 
 // leaderPrefix marks the command of a holder that keeps its lock for good, so that `peer drain` does not wait for it.

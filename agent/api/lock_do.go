@@ -30,8 +30,9 @@ const releaseTimeout = 8 * time.Second
 // With o.AtMost, the lock is also lost if f runs for that long without calling [Extend]. Do then logs
 // a warning with log/slog and stops renewing, so the lock expires even if f never returns.
 //
-// Do returns f's error unchanged, unless the lock was lost or could not be released, in which case
-// it joins the two errors. So nil means that f succeeded and held the lock throughout.
+// Do returns f's error unchanged, unless the lock was lost, in which case it joins the two errors. So
+// nil means that f succeeded and held the lock throughout. If only the release fails, Do logs a warning
+// with log/slog, and the lock expires.
 //
 // The lock survives a restart of the agent. A call that was waiting logs
 // a warning with log/slog, and joins the queue again when the agent is back. A new call retries
@@ -57,11 +58,14 @@ func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx 
 		lost := keeper.finish()
 		releaseErr := own.releaseAcrossRestart(ctx, name, lease.request())
 		keeper.close()
+		// A lease that has run out since f returned was still valid while f ran.
+		if lost == nil && leaseEnded(releaseErr) && !keeper.expired() {
+			lost = releaseErr
+		}
 		switch {
-		case lost == nil && releaseErr == nil: // callers may compare f's error with ==
-		case lost == nil:
-			err = errors.Join(err, releaseErr)
-		case !errors.Is(err, lost): // f may have returned the cause of its context
+		case lost == nil && releaseErr != nil:
+			slog.WarnContext(ctx, "failed to release a lock, which will expire", "lock", name, "error", releaseErr)
+		case lost != nil && !errors.Is(err, lost): // f may have returned the cause of its context
 			err = errors.Join(err, lost)
 		}
 	}()

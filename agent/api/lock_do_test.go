@@ -182,6 +182,28 @@ func TestDoReportsALockLossDiscoveredOnRelease(t *testing.T) {
 	})
 }
 
+func TestDoSucceedsIfOnlyTheReleaseFails(t *testing.T) {
+	for name, job := range map[string]func(*leaseServer){
+		"the agent stays down": func(s *leaseServer) { s.down.Store(true) },
+		"the lease expires before the agent is back": func(s *leaseServer) {
+			s.down.Store(true)
+			s.lost.Store(true)
+			time.AfterFunc(16*time.Second, func() { s.down.Store(false) })
+			time.Sleep(13 * time.Second)
+		},
+	} {
+		withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
+			err := c.Do(t.Context(), "demo", api.LockOptions{}, func(context.Context, uint64) error {
+				job(s)
+				return nil
+			})
+			if err != nil {
+				t.Errorf("%s: Do = %v, want nil, because the job has finished under its lock", name, err)
+			}
+		})
+	}
+}
+
 func TestDoReleasesLockIfJobPanicsDuringAgentRestart(t *testing.T) {
 	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
 		defer func() {

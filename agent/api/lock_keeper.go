@@ -57,14 +57,21 @@ func (k *leaseKeeper) observe(e HoldEvent, err error) bool {
 	return !k.finished
 }
 
-func (k *leaseKeeper) checkDeadline() {
+// expired reports whether the time has come at which the function must have stopped.
+func (k *leaseKeeper) expired() bool {
 	k.mu.Lock()
-	expired := !time.Now().Before(k.stopBy)
+	defer k.mu.Unlock()
+	return !time.Now().Before(k.stopBy)
+}
+
+func (k *leaseKeeper) checkDeadline() {
+	if !k.expired() {
+		return
+	}
+	k.mu.Lock()
 	failure := k.failure
 	k.mu.Unlock()
-	if expired {
-		k.lose(expiredProblem(k.name, failure))
-	}
+	k.lose(expiredProblem(k.name, failure))
 }
 
 // lose ends the renewals and calls onLoss. It returns false, and does nothing, if the lock is already
