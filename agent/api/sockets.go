@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -125,35 +126,50 @@ func dialSocket(ctx context.Context, dial dialFunc, path string) (net.Conn, erro
 	}
 }
 
-// dialLocal connects to the agent of this host: at the first default unix socket that
-// accepts, or else at DefaultAddr. It leaves that port alone while the system's agent is stopped.
-func dialLocal(dial dialFunc) dialFunc {
-	return func(ctx context.Context, _, _ string) (net.Conn, error) {
-		denied := ""
-		var stopped error
-		for i, path := range defaultSockets() {
-			c, err := dialSocket(ctx, dial, path)
-			if err == nil {
-				return c, nil
-			}
-			isSystemSocket := i == 0
-			if isSystemSocket && restart.IsStopped(path, err) {
-				stopped = &stoppedError{socket: path, err: err}
-			}
-			// A directory that cannot be inspected, as in another user's HOME, is no sign of an agent.
-			if neterr.DeniedSocket(err) && checkSocketDir(filepath.Dir(path)) == nil {
-				denied = cmp.Or(denied, path)
-			}
-		}
-		if stopped != nil {
-			return nil, stopped
-		}
-		c, err := dial(ctx, "tcp", DefaultAddr)
-		if err != nil && denied != "" {
-			return nil, &neterr.DeniedSocketError{Path: denied, PortErr: err}
-		}
-		return c, err
+// A localDialer connects to the agent of this host.
+type localDialer struct {
+	dial       dialFunc
+	usedSocket atomic.Pointer[string] // where the agent was last reached; nil if never at a socket
+}
+
+// dialContext connects to the first unix socket that accepts, or else to DefaultAddr. It leaves that port
+// alone while the system's agent is stopped, and for good once it has used a socket. Any program may
+// have the port, and would receive the client's leases.
+func (d *localDialer) dialContext(ctx context.Context, _, _ string) (net.Conn, error) {
+	paths := defaultSockets()
+	used := d.usedSocket.Load()
+	if used != nil && !slices.Contains(paths, *used) {
+		paths = append(paths, *used)
 	}
+	denied := ""
+	var stopped error
+	for i, path := range paths {
+		c, err := dialSocket(ctx, d.dial, path)
+		if err == nil {
+			d.usedSocket.Store(&path)
+			return c, nil
+		}
+		isSystemSocket := i == 0
+		wasUsed := used != nil && *used == path
+		switch {
+		case wasUsed && !restart.NoListener(err):
+			stopped = err
+		case wasUsed, isSystemSocket && restart.IsStopped(path, err):
+			stopped = &stoppedError{socket: path, err: err}
+		}
+		// A directory that cannot be inspected, as in another user's HOME, is no sign of an agent.
+		if neterr.DeniedSocket(err) && checkSocketDir(filepath.Dir(path)) == nil {
+			denied = cmp.Or(denied, path)
+		}
+	}
+	if stopped != nil {
+		return nil, stopped
+	}
+	c, err := d.dial(ctx, "tcp", DefaultAddr)
+	if err != nil && denied != "" {
+		return nil, &neterr.DeniedSocketError{Path: denied, PortErr: err}
+	}
+	return c, err
 }
 
 // retryAtSocket repeats a request that the agent has refused over TCP, this time at the
@@ -200,6 +216,9 @@ func (c *Client) retryAtSocket(refused *http.Response) *http.Response {
 	if resp.StatusCode == http.StatusMisdirectedRequest {
 		resp.Body.Close()
 		return nil
+	}
+	if c.addr.local {
+		c.local.usedSocket.Store(&path)
 	}
 	return resp
 }

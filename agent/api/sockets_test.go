@@ -4,6 +4,7 @@ package api_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -94,5 +96,37 @@ func TestLocalClientFollowsTheSocketHeader(t *testing.T) {
 	defer c.Close()
 	if got, err := c.Raw(t.Context(), http.MethodPut, "/v1/drain", nil, nil); err != nil || string(got) != `"`+api.DefaultAddr+`"` {
 		t.Errorf("PUT /v1/drain = %s, %v; want the socket's server to echo the host %s", got, err, api.DefaultAddr)
+	}
+}
+
+// The agent stops, and another program may have its port.
+func TestClientThatHasUsedASocketNeverDialsThePort(t *testing.T) {
+	t.Setenv("XDG_RUNTIME_DIR", testenv.ShortDir(t))
+	ownSocket := filepath.Join(os.Getenv("XDG_RUNTIME_DIR"), "peer", "peer.sock")
+	if err := os.Mkdir(filepath.Dir(ownSocket), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	for _, socket := range []string{ownSocket, "/elsewhere/peer.sock"} {
+		agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }))
+		port := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Connection", "close")
+			w.Header().Set(api.SocketHeader, socket)
+			w.WriteHeader(http.StatusForbidden)
+		}))
+		defer port.Close()
+		c, _ := api.NewClient("", api.WithDialer(func(_ context.Context, _, addr string) (net.Conn, error) {
+			if s := map[string]*httptest.Server{api.DefaultAddr: port, socket: agent}[addr]; s != nil {
+				return net.Dial("tcp", s.Listener.Addr().String())
+			}
+			return nil, syscall.EACCES
+		}))
+		if _, err := c.Raw(t.Context(), http.MethodPut, "/v1/drain", nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		agent.Close()
+		_, err := c.Raw(t.Context(), http.MethodPut, "/v1/drain", nil, nil)
+		if !errors.Is(err, syscall.ECONNREFUSED) || !strings.Contains(err.Error(), socket) {
+			t.Errorf("after the agent has stopped, a request = %v, want a refused connection to %s", err, socket)
+		}
 	}
 }

@@ -94,7 +94,7 @@ type foreignError struct{ what string }
 
 func (e *foreignError) Error() string { return e.what }
 
-// stoppedError means that the system's agent has served at socket before, and is not running now.
+// stoppedError means that this host's agent has served at socket before, and is not running now.
 type stoppedError struct {
 	socket string
 	err    error

@@ -80,6 +80,22 @@ func TestClientsAvoidThePortOfAStoppedAgent(t *testing.T) {
 	})
 }
 
+// The agent at a user's socket stops for good, and another one has the port.
+func TestClientThatHasUsedASocketAvoidsThePort(t *testing.T) {
+	inEach(t, []string{"python", "node"}, func(h *host) {
+		h.confine(agentAtThePort + `export XDG_RUNTIME_DIR=/run/own; mkdir -p /run/own/peer
+			"$0" agent --name own --bind 127.0.0.1:0 --http none --socket /run/own/peer/peer.sock 2>/dev/null & own=$!
+			until "$0" health --ready --addr /run/own/peer/peer.sock >/dev/null 2>&1; do sleep 0.1; done
+			(cd ` + h.dir + `; until test -e stop; do sleep 0.1; done; kill -KILL $own; echo stopped) &`)
+		p := h.drive("calls")
+		p.call("status", "own")
+		h.write("stop", "")
+		p.expect("stopped")
+		p.call("pick", "error Unavailable unreachable") // it outlasts the time for a restart
+		p.call("status", "error Unavailable unreachable")
+	})
+}
+
 func TestCommandsAvoidThePortOfAStoppedAgent(t *testing.T) {
 	inEach(t, []string{"shell"}, func(h *host) {
 		h.confine("(unset PEER_CONFIG\n" + agentAtThePort + ")\n" + stoppedAgent)

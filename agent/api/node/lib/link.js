@@ -7,7 +7,7 @@
 const { defaultPort, defaultSockets, hadSystemAgent, parseAddress } = require("./address.js");
 const { http, https } = require("./builtins.js");
 const { tlsFromEnvironment } = require("./credentials.js");
-const { deniedSocket, hasType, isDenial, isNoListener, socketError, unavailable } = require("./errors.js");
+const { deniedSocket, hasType, isDenial, isNoListener, unavailable } = require("./errors.js");
 const { exchange } = require("./exchange.js");
 const { now, sleep } = require("./waiting.js");
 
@@ -64,10 +64,6 @@ class Link {
     const response = this.#found && (await this.#sendIfReachable(this.#found, request, options));
     if (response) return response;
     const endpoint = await this.#search(options);
-    // At its port, the agent would take this process for another user.
-    if (this.#found?.socketPath && !endpoint.socketPath && this.#outage.mayBeRestart("unreachable", now())) {
-      throw unavailable(this.#found, socketError("ECONNREFUSED", "its socket is closed"));
-    }
     this.#found = endpoint;
     return this.#sendTo(endpoint, request, options);
   }
@@ -104,6 +100,7 @@ class Link {
         if (isNoListener(error) && hadSystemAgent(endpoint)) stopped ??= error;
       }
     }
+    if (this.#found?.socketPath) return this.#found; // any program may have the port, and would receive our leases
     if (stopped) throw stopped; // any user may have taken its port
     const { headers } = await this.#sendTo(defaultPort, PROBE, options).catch((error) => {
       throw denied && hasType(error, "unreachable") ? deniedSocket(denied, error.cause) : error;

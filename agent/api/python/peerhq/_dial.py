@@ -35,13 +35,13 @@ class Dialer:
     def __getstate__(self) -> dict[str, object]:
         return {**self.__dict__, "_loaded_tls": None}
 
-    async def connect(self, via: Endpoint | None, deadline: float, may_be_restarting: bool) -> Connection:
+    async def connect(self, via: Endpoint | None, deadline: float) -> Connection:
         """Connects to via, or else to wherever the agent is."""
         endpoint = via or self._named
         try:
             if endpoint:
                 return await self._dial(endpoint, deadline)
-            return await self._find(deadline, may_be_restarting)
+            return await self._find(deadline)
         except (OSError, ValueError) as error:
             where = endpoint or self._found or Endpoint()
             if where.path and isinstance(error, PermissionError):
@@ -54,18 +54,13 @@ class Dialer:
         endpoints = [known] if known else default_sockets()
         return [endpoint.path for endpoint in endpoints if endpoint.path]
 
-    async def _find(self, deadline: float, may_be_restarting: bool) -> Connection:
+    async def _find(self, deadline: float) -> Connection:
         if self._found:
             with contextlib.suppress(OSError):
                 return await self._dial(self._found, deadline)
         connection = await self._search(deadline)
         if connection.endpoint.path:
             self._found = connection.endpoint
-        elif self._found and may_be_restarting:
-            connection.close()  # at its port, the agent would take this process for another user
-            raise ConnectionRefusedError("its socket is closed")
-        else:
-            self._found = None
         return connection
 
     async def _search(self, deadline: float) -> Connection:
@@ -80,6 +75,8 @@ class Dialer:
                     denied = denied or endpoint
                 if _is_stopped(endpoint, error):
                     stopped = stopped or (endpoint, error)
+        if self._found:  # any program may have the port, and would receive this client's leases
+            return await self._dial(self._found, deadline)
         if stopped:
             raise _unreachable(*stopped) from stopped[1]
         try:

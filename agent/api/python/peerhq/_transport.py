@@ -188,8 +188,7 @@ class Transport:
             connection.close()
 
     async def _connect(self, via: Endpoint | None, deadline: float) -> Connection:
-        may_be_restarting = self.outage.may_be_restart("unreachable", now())
-        return await self._dialer.connect(via, min(deadline, now() + self.timeout), may_be_restarting)
+        return await self._dialer.connect(via, min(deadline, now() + self.timeout))
 
     def _recycle(self, connection: Connection, response: Response) -> None:
         if response.keep_alive:
