@@ -217,7 +217,8 @@ func (c *Client) retryAtSocket(refused *http.Response) *http.Response {
 		resp.Body.Close()
 		return nil
 	}
-	if c.addr.local {
+	// After other requests, the client may still have leases from the port, which only the port can resume.
+	if c.addr.local && strings.HasPrefix(req.URL.Path, lockPath("")) {
 		c.local.usedSocket.Store(&path)
 	}
 	return resp

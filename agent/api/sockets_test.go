@@ -120,11 +120,11 @@ func TestClientThatHasUsedASocketNeverDialsThePort(t *testing.T) {
 			}
 			return nil, syscall.EACCES
 		}))
-		if _, err := c.Raw(t.Context(), http.MethodPut, "/v1/drain", nil, nil); err != nil {
+		if _, err := c.Raw(t.Context(), http.MethodPost, "/v1/locks/demo", nil, nil); err != nil {
 			t.Fatal(err)
 		}
 		agent.Close()
-		_, err := c.Raw(t.Context(), http.MethodPut, "/v1/drain", nil, nil)
+		_, err := c.Raw(t.Context(), http.MethodPost, "/v1/locks/demo", nil, nil)
 		if !errors.Is(err, syscall.ECONNREFUSED) || !strings.Contains(err.Error(), socket) {
 			t.Errorf("after the agent has stopped, a request = %v, want a refused connection to %s", err, socket)
 		}
