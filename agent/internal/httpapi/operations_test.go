@@ -39,12 +39,7 @@ var operations = map[string]operation{
 	"GET /livez":  {id: "live", summary: "Liveness probe, which does not depend on other members or on Redis", answer: api.Health{}, status: []int{200, 503}, types: []string{typeJSON, typePlain}},
 	"GET /readyz": {id: "ready", summary: "Readiness probe: whether the agent should receive work", answer: api.Health{}, status: []int{200, 503}, types: []string{typeJSON, typePlain}},
 
-	"GET /v1/status": {
-		id: "status", summary: "A summary of this agent and its cluster", answer: api.Status{},
-		// Declaring the header as a parameter would change this call's signature in generated clients.
-		more: "With the request header `X-Peer-No-Scan: 1`, the agent starts no scan of Redis. " +
-			"The response then lacks locks.host, and any election that neither gossip nor the history shows.",
-	},
+	"GET /v1/status": {id: "status", summary: "A summary of this agent and its cluster", answer: api.Status{}},
 	"GET /v1/doctor": {
 		id: "doctor", summary: "Test the cluster, this host and Redis, and report any problems", answer: api.Diagnosis{},
 		more:  "The tests take about a second in a healthy cluster, and 30 seconds at most.",

@@ -17,7 +17,7 @@ import (
 	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
-// sharedRedis is a new agent, whose first scan is due, and a Redis that logs every command.
+// sharedRedis is a new agent, and a Redis that logs every command.
 type sharedRedis struct {
 	*testing.T
 	addr  string
@@ -71,7 +71,7 @@ func TestOrdinaryWorkNeverScansRedis(t *testing.T) {
 	for _, line := range []string{
 		"lock --wait 0 --at-least 5m --connect-wait 2m --expect 1h nightly -- true", "locks nightly", "history",
 		"elect leader -- true", "shards", "services register web --port 80", "next web", "watch --once --members -- true",
-		"drain", "services register db --port 81", "undrain", "health --ready", "event deploy",
+		"drain", "services register db --port 81", "undrain", "health --ready", "event deploy", "status", "status -o json",
 	} {
 		s.run(line)
 	}
@@ -98,20 +98,14 @@ func TestOrdinaryWorkNeverScansRedis(t *testing.T) {
 	}
 }
 
-func TestCommandsThatShowAllLocksScanOnce(t *testing.T) {
-	for _, command := range []string{"status", "locks"} {
-		t.Run(command, func(t *testing.T) {
-			s := newSharedRedis(t)
-			s.run(command)
-			testenv.Eventually(t, "Redis is scanned", func() bool { return s.scans() > 0 })
-			if scans := s.scans(); scans != 1 {
-				t.Errorf("Redis was scanned %d times, want 1", scans)
-			}
-			// The agent's other scans size their steps by the latency, so they are tested in virtual time.
-			if command == "locks" && !strings.Contains(s.tell("slowlog get 100000"), "\ncount\n10000\n") {
-				t.Error("peer locks did not scan in steps of 10,000 keys")
-			}
-		})
+func TestListOfLocksScansOnce(t *testing.T) {
+	s := newSharedRedis(t)
+	s.run("locks")
+	if scans := s.scans(); scans != 1 {
+		t.Errorf("Redis was scanned %d times, want 1", scans)
+	}
+	if !strings.Contains(s.tell("slowlog get 100000"), "\ncount\n10000\n") {
+		t.Error("peer locks did not scan in steps of 10,000 keys")
 	}
 }
 

@@ -43,21 +43,21 @@ func statusRows(s api.Status) map[string]string {
 }
 
 func TestCommandsShowEachStateOfRedis(t *testing.T) {
-	const held = "1 held here, 0 waiting"
+	const held = "1 held through the agent, 0 waiting"
 	for _, c := range []struct {
-		state             string
-		backend           api.LockBackend
-		locks, until, top string
-		outage            bool
+		state        string
+		backend      api.LockBackend
+		locks, until string
+		outage       bool
 	}{
-		{"none", api.LockBackend{Kind: api.BackendNone}, "no Redis configured", "Redis responds", "no locks", false},
-		{"connecting", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379"}, "redis db:6379 is down: not reached yet; " + held, "Redis responds", "locks: " + held, true},
-		{"up", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", Up: true}, "redis db:6379, -; " + held, "Redis responds", "locks: " + held, false},
-		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000}, "redis db:6379 has a new primary; " + held, "the pause ends", "locks: " + held, true},
-		{"down", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "refused"}, "redis db:6379 is down: refused; " + held, "Redis responds", "locks: " + held, true},
+		{"none", api.LockBackend{Kind: api.BackendNone}, "no Redis configured", "Redis responds", false},
+		{"connecting", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379"}, "redis db:6379 is down: not reached yet; " + held, "Redis responds", true},
+		{"up", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", Up: true}, "redis db:6379, -; " + held, "Redis responds", false},
+		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000}, "redis db:6379 has a new primary; " + held, "the pause ends", true},
+		{"down", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "refused"}, "redis db:6379 is down: refused; " + held, "Redis responds", true},
 	} {
 		var s api.Status
-		s.Locks = api.StatusLocks{Backend: c.backend, Host: &api.HostLocks{Held: 1}}
+		s.Locks = api.StatusLocks{Backend: c.backend, Held: 1}
 		s.Elections.Known = 1
 		s.Expected.Unknown = &api.Unknown{}
 		rows := statusRows(s)
@@ -66,9 +66,6 @@ func TestCommandsShowEachStateOfRedis(t *testing.T) {
 		}
 		if want := "1 known; cannot check for stalls until " + c.until; rows["elections"] != want {
 			t.Errorf("%s: the elections row = %q, want %q", c.state, rows["elections"], want)
-		}
-		if got := topLocks(s.Locks); got != c.top {
-			t.Errorf("%s: peer top shows %q, want %q", c.state, got, c.top)
 		}
 		if got := isRedisOutage(c.backend, api.ShardSet{}, api.ShardHost{}); got != c.outage {
 			t.Errorf("%s: isRedisOutage = %v, want %v", c.state, got, c.outage)

@@ -28,32 +28,32 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 		bringAbout func(*site)
 		want       truth
 	}{
-		"healthy": {func(*site) {}, truth{db: "p0", cron: "p0", locks: "2 held"}},
+		"healthy": {func(*site) {}, truth{db: "p0", cron: "p0"}},
 		"Redis is down": {
 			func(s *site) { s.Redis.Kill() },
-			truth{cause: "locks do not work", db: down, cron: down, locks: "unknown"},
+			truth{cause: "locks do not work", db: down, cron: down},
 		},
 		"Redis hangs": {
 			func(s *site) { s.Redis.Pause() },
-			truth{cause: "locks do not work", db: down, cron: down, locks: "unknown"},
+			truth{cause: "locks do not work", db: down, cron: down},
 		},
 		"a candidate alone lacks Redis": {
 			func(s *site) {
 				s.stop["db on p0"]()
 				s.campaign(s.nodes[0], "db", "redis://127.0.0.1:1")
 			},
-			truth{db: "p1", cron: "p0", locks: "1 held", unready: "db"},
+			truth{db: "p1", cron: "p0", unready: "db"},
 		},
 		"a leader is stopped": {
 			func(s *site) { s.stop["cron on p0"]() },
-			truth{db: "p0", cron: "p1", locks: "1 held", unready: "cron"},
+			truth{db: "p0", cron: "p1", unready: "cron"},
 		},
 		"all candidates are stopped": {
 			func(s *site) {
 				s.stop["cron on p1"]()
 				s.stop["cron on p0"]()
 			},
-			truth{db: "p0", cron: down, locks: "1 held", unready: "cron"},
+			truth{db: "p0", cron: down, unready: "cron"},
 		},
 		"the workers crash": {
 			func(s *site) { close(s.crash) },
@@ -61,7 +61,7 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 		},
 		"the workers are never ready": {
 			func(s *site) { s.closePorts() },
-			truth{cause: "no leader that works", db: down, cron: "p0", locks: "2 held", unready: "db"},
+			truth{cause: "no leader that works", db: down, cron: "p0", unready: "db"},
 		},
 		"an agent crashes again and again": {
 			func(s *site) {
@@ -77,11 +77,11 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 					return nil
 				})
 			},
-			truth{db: "p0", cron: "p0", locks: "2 held"},
+			truth{db: "p0", cron: "p0"},
 		},
 		"a drain": {
 			func(s *site) { s.must(s.nodes[0].Client().Drain(s.Context(), "", "")) },
-			truth{db: "p1", cron: "p1", locks: "0 held", drained: true},
+			truth{db: "p1", cron: "p1", drained: true},
 		},
 		"the host has flapped": {
 			func(s *site) {
@@ -92,7 +92,7 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 					s.Sleep(8 * time.Second)
 				}
 			},
-			truth{db: "p1", cron: "p0", locks: "1 held"},
+			truth{db: "p1", cron: "p0"},
 		},
 		"Redis slows down while top is open": {
 			func(s *site) {
@@ -109,7 +109,7 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 				s.says("metrics", s.get("/metrics"), `^peer_\w+latency_seconds 0\.1`, true)
 				s.Redis.Slow(-100 * time.Millisecond)
 			},
-			truth{db: "p0", cron: "p0", locks: "2 held"},
+			truth{db: "p0", cron: "p0"},
 		},
 		"a finished job keeps its lock": {
 			func(s *site) {
@@ -117,10 +117,10 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 				s.must(err)
 				s.must(lock.AtLeast(time.Hour))
 				s.Sleep(70 * time.Second)
-				s.compare(truth{db: "p0", cron: "p0", locks: "3 held"})
+				s.compare(truth{db: "p0", cron: "p0"})
 				s.must(lock.Release(s.Context()))
 			},
-			truth{db: "p0", cron: "p0", locks: "2 held", finished: true},
+			truth{db: "p0", cron: "p0", finished: true},
 		},
 		"a job is overdue after a manual run": {
 			func(s *site) {
@@ -128,18 +128,18 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 				s.startJob("")(0)
 				s.Sleep(6 * time.Minute)
 			},
-			truth{db: "p0", cron: "p0", locks: "2 held", overdue: true, job: `"suspect","note":"exit 0.*was due [^"]*\(UTC\)`},
+			truth{db: "p0", cron: "p0", overdue: true, job: `"suspect","note":"exit 0.*was due [^"]*\(UTC\)`},
 		},
 		"an overdue job still runs": {
 			func(s *site) { s.startJob("10s") },
-			truth{db: "p0", cron: "p0", locks: "3 held", overdue: true, job: `"suspect","note":"overdue: running for`},
+			truth{db: "p0", cron: "p0", overdue: true, job: `"suspect","note":"overdue: running for`},
 		},
 		"a job on demand has failed": {
 			func(s *site) {
 				s.startJob("never")(0)
 				s.startJob("")(1)
 			},
-			truth{db: "p0", cron: "p0", locks: "2 held", job: `"left","note":"exit 1[^"]*not watched`},
+			truth{db: "p0", cron: "p0", job: `"left","note":"exit 1[^"]*not watched`},
 		},
 		"a job ends while Redis is away": {
 			func(s *site) {
@@ -155,7 +155,7 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 				s.Sleep(2 * time.Second)
 				s.Redis.Heal()
 			},
-			truth{db: "p0", cron: "p0", locks: "2 held"},
+			truth{db: "p0", cron: "p0"},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -163,7 +163,7 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 			testcluster.Virtual(t, func(w *testcluster.World) {
 				s := startSite(w)
 				defer s.close()
-				s.compare(truth{db: "p0", cron: "p0", locks: "2 held"}) // fills every cache
+				s.compare(truth{db: "p0", cron: "p0"}) // fills every cache
 				tt.bringAbout(s)
 				s.Sleep(70 * time.Second)
 				s.compare(tt.want)
@@ -178,7 +178,6 @@ const down = "down"
 type truth struct {
 	cause    string // why the cluster is not ok, or ""
 	db, cron string
-	locks    string // p0's lock count; "" if it keeps changing
 	unready  string // the elections whose health probe fails on p0
 	drained  bool
 	finished bool   // the job nightly has ended, and its lock is kept
@@ -252,7 +251,6 @@ func (s *site) compare(want truth) {
 	allWell := ok && want.db != down && want.cron != down && !want.overdue
 	s.says("status", status, "^NOT OK.*"+want.cause, !ok)
 	s.says("status", status, "^(NOT OK|warning)", !allWell)
-	s.says("status", status, "^locks.*"+want.locks, true)
 	s.says("top", top, "^NOT OK.*"+want.cause, !ok)
 	s.says("top", top, "^ok  ", allWell)
 	s.says("doctor", doctor, "^NOT OK", !ok)
@@ -262,7 +260,6 @@ func (s *site) compare(want truth) {
 	for name, view := range map[string]string{"status": status, "doctor": doctor, "page": page} {
 		s.says(name, view, ", but [a-z0-9 ]+ needs? attention", ok && !allWell)
 	}
-	s.says("page", page, `"locks here","value":"`+want.locks, true)
 	s.says("status", status, "export is overdue.*was due.*\n.*--expect never", want.overdue)
 	for name, view := range map[string]string{"status": status, "doctor": doctor, "page": page} {
 		s.says(name, view, `stop its process on p0 \(pid \d+`, want.overdue && strings.Contains(want.job, "running"))
