@@ -20,6 +20,14 @@ const MaxAtLeast = 7 * 24 * time.Hour
 // AtLeast retries until Redis confirms d. If l is lost first, it returns the error of the loss. It
 // returns ErrBadTTL if d is greater than MaxAtLeast or l is shared.
 func (l *Lock) AtLeast(d time.Duration) error {
+	if err := l.setAtLeast(d); err != nil {
+		return err
+	}
+	return l.storeAtLeast(d)
+}
+
+// setAtLeast makes the release of l obey d. It does not call Redis.
+func (l *Lock) setAtLeast(d time.Duration) error {
 	if l == nil {
 		return errNilLock
 	}
@@ -28,9 +36,16 @@ func (l *Lock) AtLeast(d time.Duration) error {
 			l.req.name, d, ErrBadTTL, MaxAtLeast)
 	}
 	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.atLeast = d
+	return nil
+}
+
+// storeAtLeast makes Redis keep l for d even if no release arrives.
+func (l *Lock) storeAtLeast(d time.Duration) error {
+	l.mu.Lock()
 	// Redis need not be asked if it has stored d already, or if the lease lasts longer anyway.
 	stored := d <= l.storedAtLeast || !l.outlastsLease(d)
-	l.atLeast = d
 	l.mu.Unlock()
 	for failures := 0; !stored; failures++ {
 		err := l.client.renewer.renewNow(context.Background(), l, l.req.Keep(d))

@@ -283,18 +283,15 @@ func (t *Table) trackLease(id string, l *liveLease) {
 	context.AfterFunc(l.Context(), func() { t.endLease(id, l, context.Cause(l.Context())) })
 }
 
-// setAtLeast calls l.AtLeast, which sets the minimum time that the lock stays taken,
-// but waits for Redis only until ctx is done. The call keeps retrying in the background
-// until l ends.
+// setAtLeast sets the minimum time that the lock stays taken, but waits for Redis only until ctx is
+// done. A release obeys d in any case.
 func setAtLeast(ctx context.Context, l *lockclient.Lock, d time.Duration) error {
 	if d == 0 {
 		_ = l.AtLeast(0) // sends no request; fails only for a shared lock, which has no minimum
 		return nil
 	}
-	done := make(chan error, 1)
-	go func() { done <- l.AtLeast(d) }()
 	select {
-	case err := <-done:
+	case err := <-lockclient.Private(private.LockOptions{}).BeginAtLeast(l, d):
 		return err
 	case <-ctx.Done():
 		return cmp.Or(l.RenewErr(), context.Cause(ctx))

@@ -32,7 +32,6 @@ type lockRequest struct {
 	sharing []lockclient.Option // the options for a shared lock or semaphore; nil if exclusive
 
 	resumable bool // the lease can be recovered after a restart of the agent
-	prefixed  bool // the lease's id starts with resumablePrefix
 	claim     bool // after a wait, the client must claim the lock
 	streamed  bool // the request came from HoldLock
 }
@@ -41,7 +40,6 @@ type lockRequest struct {
 func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error) {
 	q := lockRequest{ttl: lockclient.DefaultTTL, wait: wait, command: cmp.Or(sanitizeCommand(r.Command), "http"), pid: r.PID, hostPID: r.Process}
 	q.resumable = r.Resumable
-	q.prefixed = r.Resumable
 	q.claim = r.Claim
 	if r.TTLMS != nil {
 		low := lockclient.MinTTL.Milliseconds()

@@ -21,8 +21,7 @@ import (
 // connection, so that the lock stays held while any of them runs. They could not inherit a new
 // connection, so none is used.
 
-// resumablePrefix starts the id of a lease whose request had the field resumable. An agent of v0.17.0
-// resumes only those. Other ids have only hex digits, which shell clients rely on.
+// resumablePrefix starts some ids that an agent of v0.18.0 has issued. Their holders renew them across an upgrade.
 const resumablePrefix = "r"
 
 // atLeastDigits is the length of the hex number that ends the id of a resumable lease. It is the
@@ -43,11 +42,7 @@ func isResumable(id string) bool {
 
 // resumableID returns the id of a resumable lease for q.
 func resumableID(random string, q lockRequest) string {
-	id := fmt.Sprintf("%s%0*x", random, atLeastDigits, q.atLeast.Milliseconds())
-	if q.prefixed {
-		return resumablePrefix + id
-	}
-	return id
+	return fmt.Sprintf("%s%0*x", random, atLeastDigits, q.atLeast.Milliseconds())
 }
 
 // atLeastOf returns the minimum hold time in a resumableID, or 0 for any other id.

@@ -69,6 +69,30 @@ func TestLeaseAndItsMinimumHoldTimeSurviveARestartByDefault(t *testing.T) {
 	})
 }
 
+// The restarted agent learns the minimum hold time only from the release, whose caller has already hung up.
+func TestMinimumHoldTimeSurvivesACallerThatGoesAway(t *testing.T) {
+	withFixture(t, func(t *testing.T, w *fixture) {
+		restarted := New(Config{Locks: w.other, User: w.table.userOf, Logger: hclog.NewNullLogger()})
+		defer restarted.Close()
+		lease, err := w.table.AcquireLock(t.Context(), "periodic", api.LockRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		request := api.LeaseRequest{Lease: lease.Lease}
+		if _, err := restarted.RenewLock(t.Context(), "periodic", request); err != nil {
+			t.Fatal(err)
+		}
+		gone, hangUp := context.WithCancel(t.Context())
+		hangUp()
+		request.AtLeastMS = new(time.Hour.Milliseconds())
+		_, _ = restarted.ReleaseLock(gone, "periodic", request)
+		time.Sleep(time.Minute)
+		if _, err := restarted.Lock(t.Context(), "periodic"); err != nil {
+			t.Errorf("a minute after the release, the lock is free (%v), want it held for an hour", err)
+		}
+	})
+}
+
 // A lease may be taken over TCP and released at the socket, where the caller is another user.
 func TestLiveLeaseIsAcceptedFromWhoeverHasItsSecret(t *testing.T) {
 	withFixture(t, func(t *testing.T, w *fixture) {
