@@ -186,7 +186,7 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 			return a, sent, ErrClosed
 		}
 		if !r.isAdvisory {
-			if err := c.refusal(); err != nil {
+			if err := c.awaitVerdict(ctx); err != nil {
 				return a, sent, err
 			}
 			r.Follow(c.rules())
@@ -200,6 +200,9 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		a, err = script.DecodeAnswer(reply.Value)
 		if trusted != nil && c.terms.hasEnded(trusted, reply, a, err) {
 			r.mayBeInRedis = r.mayBeInRedis || a.Held
+			if a.Held && r.Limit != script.Exclusive {
+				r.HandedOver = r.Value(a.Fence, a.Since)
+			}
 			a = script.Answer{}
 			attempt = 0
 			continue

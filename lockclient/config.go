@@ -113,7 +113,8 @@ type Config struct {
 	OnForecast func(Forecast)
 	// Veto is asked before each request for a lock, and by Stats. It returns why other clients may keep
 	// their locks elsewhere, or nil. That reason refuses new locks with CauseDiffers, unless
-	// AllowTwoHolders is set. An agent uses it when most members have another Redis. Default: none.
+	// AllowTwoHolders is set; ErrUncompared makes them wait. An agent uses it when most members have another
+	// Redis. Default: none.
 	Veto func() error
 	// Rand is the source of the client's random ID. Default: crypto/rand.Reader.
 	Rand io.Reader

@@ -144,8 +144,9 @@ const (
 	CauseCommand    Cause = "unsupported"      // Redis or a proxy lacks a command, or Redis is a Cluster
 	CauseStarted    Cause = "just started"     // Config.QuietAfterStart, or the wait for the first lock ever, has not passed yet
 	CauseNewPrimary Cause = "new primary"      // after a failover, restart or flush, earlier holders may still be running
-	CauseEviction   Cause = "eviction"         // Redis has evicted keys, which may have been locks
+	CauseEviction   Cause = "eviction"         // Redis keeps evicting keys, which may be locks
 	CauseDiffers    Cause = "differs"          // other hosts keep their locks elsewhere, see Config.Veto
+	CauseUncompared Cause = "uncompared"       // it is not yet known where other hosts keep their locks, see ErrUncompared
 	CauseOther      Cause = "other"
 )
 

@@ -116,11 +116,11 @@ func (c *Client) examine(ctx context.Context) (s Server, err error) {
 
 // examineTerm tests the majority, for which checkHandover would keep waiting.
 func (c *Client) examineTerm(ctx context.Context) (Term, error) {
-	if err := c.refusal(); err != nil || c.servers == 0 {
+	if err := c.awaitVerdict(ctx); err != nil || c.servers == 0 {
 		return Term{}, err
 	}
 	term, err := c.confirmTerm(ctx)
-	if err == nil && term.Evicted > 0 && term.Age < c.cfg.TTL {
+	if err == nil && term.Evicts && term.Age < c.cfg.TTL {
 		err = c.evictionError()
 	}
 	return termOf(term), err

@@ -52,10 +52,41 @@ func (c *Client) refusal() error {
 	if reason == nil {
 		return nil
 	}
+	if errors.Is(reason, ErrUncompared) {
+		return asUnavailable(&backend.Error{
+			Addr: c.store.Addr, Cause: string(CauseUncompared), Action: backend.Retry, Err: reason,
+			Fix: "start another member, or run `peer status` to see why the agent has not joined; a host that runs alone needs alone_after",
+		}, "")
+	}
 	return asUnavailable(&backend.Error{
 		Addr: c.store.Addr, Cause: string(CauseDiffers), Action: backend.NeedsOperator, Err: reason,
 		Fix: "give all hosts the same Redis server, database and prefix, or " + backend.AcceptRisk(),
 	}, "")
+}
+
+// ErrUncompared is what Config.Veto returns while it has no verdict yet. Requests then wait, and fail with
+// CauseUncompared if the verdict takes too long.
+var ErrUncompared = errors.New("this host grants no locks until it has compared its Redis with that of the other members")
+
+const (
+	// verdictWait lets even TryAcquire outlast the comparison of an agent that has just joined, which takes one
+	// probe, or two that are a second apart.
+	verdictWait         = 2 * time.Second
+	verdictPollInterval = 50 * time.Millisecond
+)
+
+// awaitVerdict is like refusal, but gives Config.Veto a moment to reach its verdict.
+func (c *Client) awaitVerdict(ctx context.Context) error {
+	err := c.refusal()
+	if !errors.Is(err, ErrUncompared) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, verdictWait)
+	defer cancel()
+	for errors.Is(err, ErrUncompared) && !c.closing.Load() && retry.Sleep(ctx, verdictPollInterval) {
+		err = c.refusal()
+	}
+	return err
 }
 
 // evictionError returns the error for a lock that is paused on a server that evicts keys. It is no pause to
@@ -144,7 +175,7 @@ func CheckExclusive(ctx context.Context, cfg Config) error {
 		return err
 	case err != nil:
 		return nil
-	case term.Evicted > 0 && term.Age < c.cfg.TTL:
+	case term.Evicts && term.Age < c.cfg.TTL:
 		return c.evictionError()
 	}
 	reply.Confirmed = term.Replicas // the script has written nothing that they could confirm

@@ -115,13 +115,14 @@ func TestClientThatKnowsAnEarlierTermProlongsTheFirstWait(t *testing.T) {
 	})
 }
 
-func TestPauseOfALoneServerCountsFromItsStart(t *testing.T) {
+// The server may have run beside its predecessor, so its uptime proves nothing.
+func TestPauseNeverCountsFromTheServersStart(t *testing.T) {
 	for name, tt := range map[string]struct {
 		replicas int
 		fault    func(*fakePrimary)
 		want     time.Duration
 	}{
-		"a restart":                {0, (*fakePrimary).restart, 5 * time.Second},
+		"a restart":                {0, (*fakePrimary).restart, 15 * time.Second},
 		"a restart with a replica": {1, (*fakePrimary).restart, 15 * time.Second},
 		"a promotion":              {0, func(p *fakePrimary) { p.restart(); p.promote() }, 15 * time.Second},
 	} {
@@ -191,6 +192,118 @@ func TestEvictionFailsAWaitingCallAndLeavesHoldersAlone(t *testing.T) {
 		time.Sleep(2 * w.TTL)
 		if err := bystander.Err(); err != nil {
 			t.Errorf("the lock that was not evicted has ended: %v", err)
+		}
+	})
+}
+
+func TestEvictionOnlyPausesAServerThatNoLongerEvicts(t *testing.T) {
+	for name, memory := range map[string]string{
+		"it has room again":  "used_memory:500\r\nmaxmemory:1000\r\nmaxmemory_policy:allkeys-lru\r\n",
+		"it has no limit":    "used_memory:990\r\nmaxmemory:0\r\nmaxmemory_policy:allkeys-lru\r\n",
+		"its policy is safe": "used_memory:990\r\nmaxmemory:1000\r\nmaxmemory_policy:noeviction\r\n",
+	} {
+		evictOnce := func(p *fakePrimary) {
+			p.evict()
+			p.change(func() { p.memory = memory })
+		}
+		t.Run(name+", before the first lock", func(t *testing.T) {
+			withNewServer(t, func(t *testing.T, w locktest.Env, p *fakePrimary) {
+				evictOnce(p)
+				wantGrantAfter(t, w.Client("a"), firstTermWait)
+			})
+		})
+		t.Run(name+", after the first lock", func(t *testing.T) {
+			withUsedServer(t, 0, func(t *testing.T, w locktest.Env, p *fakePrimary) {
+				evictOnce(p)
+				wantGrantAfter(t, w.Client("a"), w.TTL)
+			})
+		})
+	}
+}
+
+func TestWritableReplicaNeitherGrantsNorRenews(t *testing.T) {
+	for name, servers := range map[string]int{"assumed": 0, "counted": 1} {
+		t.Run(name, func(t *testing.T) {
+			withUsedServer(t, 0, func(t *testing.T, w locktest.Env, p *fakePrimary) {
+				c := w.Client("a", majorityOf(servers))
+				time.Sleep(2 * w.TTL) // the client now trusts the term
+				held := locktest.Hold(t, c, "held")
+				p.change(func() { p.isReplica = true })
+				_, trustingErr := c.TryAcquire(t.Context(), "free")
+				_, newErr := w.Client("b", majorityOf(servers)).TryAcquire(t.Context(), "other")
+				for what, err := range map[string]error{"a running client's TryAcquire": trustingErr, "a new client's": newErr, "Renew": held.Renew(t.Context())} {
+					if causeOf(err) != lockclient.CauseReadOnly {
+						t.Errorf("%s = %v, want CauseReadOnly", what, err)
+					}
+				}
+			})
+		})
+	}
+}
+
+// The job's next renewal is due only after the shorter pause of the other request.
+func TestHolderLearnsOfAFlushBeforeAShorterPauseEnds(t *testing.T) {
+	withUsedServer(t, 0, func(t *testing.T, w locktest.Env, _ *fakePrimary) {
+		job := locktest.Must[*lockclient.Lock](t)(w.Client("cron").Acquire(t.Context(), "free", lockclient.WithTTL(5*time.Minute)))
+		time.Sleep(time.Second)
+		w.Admin().FlushAll(t.Context())
+		time.Sleep(3 * time.Second)
+		if err := job.Err(); !errors.Is(err, lockclient.ErrDeleted) {
+			t.Errorf("3 s after the flush, the job's lock has the error %v, want ErrDeleted", err)
+		}
+	})
+}
+
+func TestRejectedGrantLeavesNoHolderWhileTheRequestWaits(t *testing.T) {
+	for name, tt := range map[string]struct {
+		replicas int
+		opts     []lockclient.Option
+	}{
+		"exclusive":        {0, nil},
+		"shared":           {0, []lockclient.Option{lockclient.Shared()}},
+		"lacking replicas": {1, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withUsedServer(t, tt.replicas, func(t *testing.T, w locktest.Env, p *fakePrimary) {
+				c := w.Client("a")
+				time.Sleep(time.Second)
+				p.setReplicas(0)
+				p.restart()
+				go c.Acquire(t.Context(), "free", tt.opts...)
+				time.Sleep(100 * time.Millisecond)
+				if _, err := w.Client("cron").TryAcquire(t.Context(), "free"); !errors.Is(err, lockclient.ErrUnavailable) {
+					t.Errorf("another host's TryAcquire = %v, want ErrUnavailable, because nobody holds the lock", err)
+				}
+			})
+		})
+	}
+}
+
+func TestRequestsWaitForTheVetosFirstVerdict(t *testing.T) {
+	withUsedServer(t, 0, func(t *testing.T, w locktest.Env, _ *fakePrimary) {
+		verdictAt := time.Now().Add(10 * time.Second)
+		c := w.Client("a", func(cfg *lockclient.Config) {
+			cfg.Veto = func() error {
+				if time.Now().Before(verdictAt) {
+					return lockclient.ErrUncompared
+				}
+				return nil
+			}
+		})
+		awaited := make(chan error, 1)
+		go func() {
+			_, err := c.Acquire(t.Context(), "awaited")
+			awaited <- err
+		}()
+		if _, err := c.TryAcquire(t.Context(), "free"); causeOf(err) != lockclient.CauseUncompared {
+			t.Errorf("long before the verdict, TryAcquire = %v, want CauseUncompared", err)
+		}
+		time.Sleep(time.Until(verdictAt) - time.Second)
+		if _, err := c.TryAcquire(t.Context(), "free"); err != nil || time.Now().Before(verdictAt) {
+			t.Errorf("just before the verdict, TryAcquire = %v, want a grant after the verdict", err)
+		}
+		if err := <-awaited; err != nil {
+			t.Errorf("Acquire = %v, want a grant", err)
 		}
 	})
 }
@@ -331,7 +444,7 @@ func TestCheckExclusiveForeseesARefusalAndBeginsNoTerm(t *testing.T) {
 	}{
 		"a healthy server":  {func(*fakePrimary) {}, 0, ""},
 		"no right for INFO": {func(p *fakePrimary) { p.refusals = map[string]string{"INFO": "ERR ACL failure in script"} }, 0, lockclient.CausePermission},
-		"evictions":         {func(p *fakePrimary) { p.evicted = 7 }, 0, lockclient.CauseEviction},
+		"evictions":         {func(p *fakePrimary) { p.evicted, p.memory = 7, fullCache }, 0, lockclient.CauseEviction},
 		"too few replicas":  {func(*fakePrimary) {}, 3, lockclient.CauseReadOnly},
 	} {
 		withNewServer(t, func(t *testing.T, w locktest.Env, p *fakePrimary) {

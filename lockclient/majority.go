@@ -134,7 +134,7 @@ func (c *Client) applyMajority(ctx context.Context, r *request, reply backend.Re
 		return errTermContinues
 	}
 	c.terms.checkSoon()
-	return c.pausedError(r.TTL-term.Age, term.Evicted > 0)
+	return c.pausedError(r.TTL-term.Age, term.Evicts)
 }
 
 // isReviewed reports whether the review of the term covers every replica that has confirmed a grant.
@@ -171,7 +171,7 @@ func (c *Client) pausedError(left time.Duration, serverEvicts bool) error {
 	}
 	return asUnavailable(&backend.Error{
 		Addr: c.store.Addr, Cause: string(CauseNewPrimary), Action: backend.Retry, Err: pauseError{left},
-		Fix: "wait; each lock is paused for its time to live after a failover, restart or flush",
+		Fix: "wait; each lock is paused for its time to live after a failover, restart, flush or eviction",
 	}, "")
 }
 

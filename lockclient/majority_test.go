@@ -35,7 +35,9 @@ type fakePrimary struct {
 	offset    int      // grows with each WAIT, and the replicas keep up with it
 	onWait    func()   // runs during the next WAIT
 
+	isReplica bool // it accepts writes all the same
 	evicted   int
+	memory    string    // lines of INFO memory
 	restarted time.Time // when the server last restarted
 	promoted  bool      // it has been a replica since
 
@@ -65,7 +67,16 @@ func (p *fakePrimary) restart() {
 	})
 }
 
-func (p *fakePrimary) evict()            { p.change(func() { p.evicted++ }) }
+// fullCache is the INFO memory of a server that evicts keys.
+const fullCache = "used_memory:990\r\nmaxmemory:1000\r\nmaxmemory_policy:allkeys-lru\r\n"
+
+func (p *fakePrimary) evict() {
+	p.change(func() {
+		p.evicted++
+		p.memory = fullCache
+	})
+}
+
 func (p *fakePrimary) setReplicas(n int) { p.change(func() { p.replicas = n }) }
 
 func (p *fakePrimary) waitCount() (n int) {
@@ -78,6 +89,12 @@ func (p *fakePrimary) info() string {
 	fmt.Fprintf(&info, "# All\r\nmaster_replid:%040x\r\nmaster_repl_offset:%d\r\nsync_full:%d\r\n", p.id, p.offset+1, p.fullSyncs)
 	fmt.Fprintf(&info, "evicted_keys:%d\r\nrun_id:%x\r\n", p.evicted, max(p.restarted.Unix(), 0))
 	fmt.Fprintf(&info, "uptime_in_seconds:%.0f\r\n", time.Since(p.restarted).Seconds())
+	info.WriteString(p.memory)
+	if p.isReplica {
+		info.WriteString("role:slave\r\n")
+	} else {
+		info.WriteString("role:master\r\n")
+	}
 	if !p.promoted {
 		info.WriteString("master_replid2:0000\r\n")
 	}
@@ -331,7 +348,7 @@ func TestIdleClientFollowsTheTermAndTheMajority(t *testing.T) {
 			}
 		}
 		c.Close()
-		for message, want := range map[string]int{"new primary": 1, "cannot confirm": 2, "confirms locks again": 2, "\n": 5} {
+		for message, want := range map[string]int{"failed over": 1, "cannot confirm": 2, "confirms locks again": 2, "\n": 5} {
 			if got := strings.Count(log.String(), message); got != want {
 				t.Errorf("the log has %q %d times, want %d:\n%s", message, got, want, &log)
 			}

@@ -52,7 +52,11 @@ func (c *Client) Stats() Stats {
 	}
 	term, problem := c.terms.state()
 	s.Term = term
-	s.LastError = cmp.Or(s.LastError, c.refusal(), problem)
+	refusal := c.refusal()
+	if errors.Is(refusal, ErrUncompared) { // an ordinary part of a start
+		refusal = nil
+	}
+	s.LastError = cmp.Or(s.LastError, refusal, problem)
 	s.Held, s.Waiting = c.requests.count()
 	return s
 }

@@ -1,6 +1,7 @@
 package lockclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -129,7 +130,7 @@ type termWatcher struct {
 
 	mu      sync.Mutex
 	term    Term
-	evicts  bool          // the server has evicted keys since its start
+	evicts  bool          // see script.Term
 	problem error         // no majority, or a refusal of the commands that the rules need
 	news    chan struct{} // closed and replaced by announce
 }
@@ -191,6 +192,7 @@ func (w *termWatcher) state() (Term, error) {
 func (w *termWatcher) run() {
 	ctx := w.c.store.lifetime
 	var recorded, previous script.Term
+	var lastBegan int64
 	mustWrite := true // the first check also tests the permission for WAIT
 	watchesLag := w.c.cfg.OnForecast != nil && w.c.servers.replicas() > 0
 	lastConfirmed := time.Now()
@@ -212,6 +214,11 @@ func (w *termWatcher) run() {
 		if err == nil || term.ID != previous.ID {
 			w.announce()
 		}
+		if term.Began != 0 && term.Began != cmp.Or(lastBegan, w.firstSeen.Load()) {
+			// Redis may have lost a hold whose next renewal is due only after the pause of a shorter time to live.
+			w.c.requests.retryAll(nil)
+		}
+		lastBegan = cmp.Or(term.Began, lastBegan)
 		previous = term
 		mustWrite = err != nil
 		pause = termCheckInterval
@@ -223,7 +230,7 @@ func (w *termWatcher) run() {
 			continue
 		}
 		w.setState(term, err)
-		mayBeTransferred := term.Age < transferTime && term.Evicted == 0
+		mayBeTransferred := term.Age < transferTime && !term.Evicts
 		if term.Began != 0 && !mayBeTransferred {
 			w.logPause(recorded, term)
 			recorded = term
@@ -235,11 +242,11 @@ func (w *termWatcher) run() {
 func (w *termWatcher) logPause(before, term script.Term) {
 	isYoung := func(t script.Term) bool { return t.Began != 0 && t.Age < w.c.cfg.TTL }
 	isNew := term.ID != before.ID || term.Began != before.Began
-	keepsEvicting := isYoung(before) && before.Evicted > 0
+	keepsEvicting := isYoung(before) && before.Evicts
 	switch log := w.c.cfg.Logger; {
 	case !isNew || !isYoung(term):
-	case term.Evicted == 0:
-		log.Warn("redis has a new primary or has lost its data; each lock is paused for its time to live",
+	case !term.Evicts:
+		log.Warn("redis has restarted, failed over or lost data; each lock is paused for its time to live",
 			"addr", w.c.store.Addr, "since", term.Age.Round(time.Second))
 	case !keepsEvicting:
 		log.Warn("redis evicts keys; no lock can be acquired", "addr", w.c.store.Addr, "err", w.c.evictionError())
@@ -259,7 +266,7 @@ func (w *termWatcher) setState(term script.Term, problem error) {
 	w.mu.Lock()
 	hadProblem := w.problem != nil
 	w.term = termOf(term)
-	w.evicts = term.Evicted > 0
+	w.evicts = term.Evicts
 	w.problem = problem
 	w.mu.Unlock()
 	switch log := w.c.cfg.Logger; {

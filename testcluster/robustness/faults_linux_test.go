@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -81,6 +82,8 @@ func (c *cluster) begin(f Fault, h *host) (undo func()) {
 		defer h.mu.Unlock()
 		h.Wipe()
 		return enable
+	case Overlap:
+		return c.startSecondRedis(h, f.At)
 	case Stuck:
 		return c.blockSnapshots(h)
 	case Flush:
@@ -139,6 +142,26 @@ func (c *cluster) loggedCommand(h *host, name string, args ...string) *exec.Cmd 
 	cmd.Stdout = &logWriter{recorder: c.recorder, source: h.Name + "/" + name}
 	cmd.Stderr = cmd.Stdout
 	return cmd
+}
+
+// startSecondRedis starts a server from h's snapshot on a spare port. takeOver kills the first server, lets the
+// second one serve its address for a time to live, and then returns to the first.
+func (c *cluster) startSecondRedis(h *host, at time.Duration) (takeOver func()) {
+	port := strconv.Itoa(7000 + int(at/time.Second)%900)
+	cmd := c.loggedCommand(h, "second-redis", append(h.ServerArgs(redishosts.Redis), "--port", port, "--logfile", "")...)
+	ended, err := testenv.StartProcess(cmd)
+	if err != nil {
+		c.t.Error(err)
+		return func() {}
+	}
+	return func() {
+		defer stopUnit(h, "redis", syscall.SIGKILL)()
+		reply, err := h.Do(port, "CONFIG", "SET", "port", redishosts.Redis)
+		c.logf(h.Name+"/overlap", "%v %v", reply, err)
+		time.Sleep(TTL)
+		_ = cmd.Process.Kill() // a loss of power may have ended it
+		<-ended
+	}
 }
 
 // blockSnapshots restarts Redis with a directory in its snapshot's place. The restart makes it ask for a

@@ -19,6 +19,7 @@ const (
 	Stop     Kind = "stop"     // SIGTERM for a unit
 	Freeze   Kind = "freeze"   // SIGSTOP for a unit, and later SIGCONT
 	Wipe     Kind = "wipe"     // Redis dies and loses its disk
+	Overlap  Kind = "overlap"  // a second Redis starts from the snapshot, and takes over the address when the fault ends
 	Stuck    Kind = "stuck"    // Redis restarts, and can never finish a sync
 	Flush    Kind = "flush"    // FLUSHALL
 	Evict    Kind = "evict"    // Redis evicts all keys that this maxmemory-policy allows
@@ -39,7 +40,7 @@ var choices = func() map[Kind][]string {
 	units := []string{"redis", "redis", "sentinel", "agent"}
 	ports := []string{"all", "all", "all", "6379", "6379", "26379", "7946"}
 	return map[Kind][]string{
-		Power: none, Kill: units, Stop: units, Freeze: units, Wipe: none, Stuck: none, Failover: none,
+		Power: none, Kill: units, Stop: units, Freeze: units, Wipe: none, Overlap: none, Stuck: none, Failover: none,
 		Switch: {"-", "-", "KILL", "INT"}, Flush: none, Evict: {"volatile-lru", "allkeys-lru"},
 		Backup: {"bgsave", "rdb"}, Cut: ports, Deaf: ports, Mute: ports, Bridge: ports, Lossy: {"10", "30", "60"}, MTU: {"350"},
 	}
@@ -141,7 +142,7 @@ func RandomPlan(r *rand.Rand, lasts time.Duration) Plan {
 
 // RandomLonePlan is like RandomPlan for one Redis. Most of its faults make that server lose locks.
 func RandomLonePlan(r *rand.Rand, lasts time.Duration) Plan {
-	kinds := []Kind{Power, Kill, Kill, Stop, Wipe, Flush, Evict, pick(r, Freeze, Backup), pick(r, Cut, Deaf, Mute, Lossy)}
+	kinds := []Kind{Power, Kill, Kill, Stop, Wipe, Overlap, Flush, Evict, pick(r, Freeze, Backup), pick(r, Cut, Deaf, Mute, Lossy)}
 	faults := randomFaults(r, lasts, kinds, 2)
 	for i, f := range faults {
 		isOfRedis := f.What == "redis" || f.What == "sentinel" || slices.Contains([]Kind{Wipe, Flush, Evict, Backup}, f.Kind)
@@ -178,6 +179,9 @@ func randomFault(r *rand.Rand, kind Kind) Fault {
 		f.Lasts = between(r, 0, 2)
 	case Kill, Stop, Wipe:
 		f.Lasts = pick(r, 0, f.Lasts)
+	case Overlap: // the new server must be older than a time to live
+		f.Host = OnPrimary
+		f.Lasts = TTL + between(r, 2, 4)
 	case Stuck: // it does harm only by lasting
 		f.Host = OnReplica
 		f.Lasts = between(r, 20, 70)

@@ -51,6 +51,7 @@ func TestWrittenPlansKeepTheWorkRunning(t *testing.T) {
 	for name, text := range map[string]string{
 		"a replica never finishes its sync": "disk-sync 1,35,stuck,c,-",
 		"a lone server loses its locks":     "lone 1,0,flush,a,- 12,0,evict,a,volatile-lru 23,0.5,kill,a,redis 34,0.5,wipe,a,-",
+		"a restart overlaps":                "lone 1,9,overlap,a,-",
 		"switches end early":                "1,0,switch,primary,- 17,0.6,switch,primary,INT 33,0.6,switch,primary,KILL",
 		// Requests for a lock are the only long packets. One that starts with the fault is withdrawn after
 		// 2.5 s, and TCP sends it again after 3 s. The other work on b would share its connection.

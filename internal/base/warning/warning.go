@@ -100,6 +100,7 @@ const (
 	RedisTimeout        = "redis_timeout"          // Redis did not respond in time.
 	RedisTLS            = "redis_tls"              // Redis does not use TLS, or a certificate was refused.
 	RedisTooManyClients = "redis_too_many_clients" // Redis has reached its maxclients.
+	RedisUncompared     = "redis_uncompared"       // This host has yet to compare its Redis with that of the other members.
 	RedisUnknownHost    = "redis_unknown_host"     // The host name of Redis does not resolve.
 	RedisUnsupported    = "redis_unsupported"      // Redis is a Cluster, or it or a proxy lacks a command that locks need.
 	RedisWrongType      = "redis_wrong_type"       // Another program uses one of peer's keys in Redis.

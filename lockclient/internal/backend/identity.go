@@ -26,7 +26,8 @@ func (bt *batch) addIdentity(ctx context.Context) {
 	}
 }
 
-// identified returns the Identity that bt has read, or the zero value. bt must have been answered.
+// identified returns the Identity that bt has read, or the zero value. bt must have been answered. A replica has
+// none, because it reports the replication ID of its primary.
 func (bt *batch) identified() Identity {
 	if bt.identity == nil {
 		return Identity{}
@@ -34,7 +35,7 @@ func (bt *batch) identified() Identity {
 	replication, _ := bt.identity[0].Text()
 	stats, _ := bt.identity[1].Text()
 	evicted, err := strconv.ParseInt(infoField(stats, "evicted_keys"), 10, 64)
-	if err != nil {
+	if err != nil || infoField(replication, "role") == "slave" {
 		return Identity{}
 	}
 	return Identity{ReplicationID: infoField(replication, "master_replid"), Evicted: evicted}

@@ -19,7 +19,7 @@ const (
 	pairFaults    = 3
 )
 
-// A pairFlaw is a deliberate departure from the four rules for an assumed number of servers.
+// A pairFlaw is a deliberate departure from the rules for an assumed number of servers.
 type pairFlaw string
 
 const (
@@ -28,8 +28,7 @@ const (
 	flawUnguardedRenewal pairFlaw = "a successor renews without replicas"
 	flawNoFirstWait      pairFlaw = "the first term grants at once"
 	flawSilentHolder     pairFlaw = "a holder does not object during the first wait"
-	flawPairBackdates    pairFlaw = "a server of a pair counts its pause from its start"
-	flawFlushBackdates   pairFlaw = "a flushed server counts its pause from its start"
+	flawBackdates        pairFlaw = "a restarted server counts its pause from its start"
 )
 
 type pairServer struct {
@@ -38,7 +37,6 @@ type pairServer struct {
 	termAge      int8 // noRecord, or at most pairTTL
 	isFirst      bool // the term is marked as the first one
 	hasTrace     bool // it has the record of some term
-	hasEvicted   bool // since its start
 	hasRestarted bool // since the last record
 	uptime       int8 // at most pairTTL
 	ownsCount    bool // it has stored the count of replicas itself
@@ -55,7 +53,7 @@ type pairSearch struct {
 	servers int
 
 	// What has happened in some run.
-	successorGranted, firstGranted, backdated bool
+	successorGranted, firstGranted bool
 }
 
 type pairStep struct {
@@ -75,6 +73,7 @@ func (m *pairSearch) steps() []pairStep {
 		if m.servers == 1 {
 			add(func(s *pairState) bool { return s.flush(v) }, "flush %c", name)
 			add(func(s *pairState) bool { return s.restart(v) && s.forget(v) }, "%c restarts empty", name)
+			add(func(s *pairState) bool { return s.replace(v) }, "a server that has run beside %c takes its address", name)
 		} else {
 			add(func(s *pairState) bool { return s.promote(v) }, "promote %c", name)
 			add(func(s *pairState) bool { return s.follow(v) }, "%c follows", name)
@@ -113,16 +112,12 @@ func (m *pairSearch) record(s *pairState, v int, knowsATerm bool) bool {
 	if server.termAge != noRecord {
 		return true
 	}
-	isAlone := m.servers == 1 || m.flaw == flawPairBackdates
-	showsRestart := server.hasRestarted && server.hasTrace || m.flaw == flawFlushBackdates
 	server.termAge = 0
 	switch {
-	case server.hasEvicted:
 	case !server.hasTrace && !knowsATerm:
 		server.isFirst = true
-	case isAlone && showsRestart:
+	case m.flaw == flawBackdates && server.hasRestarted && server.hasTrace:
 		server.termAge = server.uptime
-		m.backdated = m.backdated || server.uptime > 0
 	}
 	server.hasTrace = true
 	server.hasRestarted = false
@@ -226,7 +221,6 @@ func (m *pairSearch) evict(s *pairState, v int) bool {
 		s.servers[v].endTerm()
 	}
 	s.servers[v].loseLock()
-	s.servers[v].hasEvicted = true
 	return !s.servers[v].isReplica && s.spendFault()
 }
 
@@ -235,6 +229,13 @@ func (s *pairState) restart(v int) bool {
 	old := s.servers[v]
 	s.servers[v] = pairServer{isReplica: old.isReplica, termAge: noRecord, hasTrace: old.hasTrace, hasRestarted: true}
 	return s.spendFault()
+}
+
+// replace is a restart in which the new server has started long before the old one stops.
+func (s *pairState) replace(v int) bool {
+	possible := s.restart(v)
+	s.servers[v].uptime = pairTTL
+	return possible
 }
 
 func (s *pairState) forget(v int) bool {
@@ -305,16 +306,16 @@ func TestAssumedModelHasOneHolder(t *testing.T) {
 			t.Errorf("with %d servers, two holders overlap after: %s", m.servers, strings.Join(trace, ", "))
 		}
 	}
-	if !lone.firstGranted || !lone.backdated || !pair.successorGranted {
-		t.Errorf("a first term granted early: %v, a restart shortened a pause: %v, a successor granted: %v; want all, or the search proves nothing",
-			lone.firstGranted, lone.backdated, pair.successorGranted)
+	if !lone.firstGranted || !pair.successorGranted {
+		t.Errorf("a first term granted early: %v, a successor granted: %v; want both, or the search proves nothing",
+			lone.firstGranted, pair.successorGranted)
 	}
 }
 
 func TestAssumedModelFindsTwoHoldersWithEachFlaw(t *testing.T) {
 	for flaw, servers := range map[pairFlaw]int{
-		flawIgnoredEviction: 1, flawNoFirstWait: 1, flawSilentHolder: 1, flawFlushBackdates: 1,
-		flawNoSuccessorRule: 2, flawUnguardedRenewal: 2, flawPairBackdates: 2,
+		flawIgnoredEviction: 1, flawNoFirstWait: 1, flawSilentHolder: 1, flawBackdates: 1,
+		flawNoSuccessorRule: 2, flawUnguardedRenewal: 2,
 	} {
 		trace, states := (&pairSearch{flaw: flaw, servers: servers}).search()
 		t.Logf("if %s: %s", flaw, strings.Join(trace, ", "))

@@ -8,7 +8,7 @@
 --         What readterm.lua and successor.lua return. With an assumed number, miniredis needs no term.
 --         "unrecorded id" if the term has no record. The script has then written, so that a WAIT
 --         can confirm that id for term.lua.
---         "paused left evicted" if the term is too young, with the time left in ms and the count of evicted keys.
+--         "paused left evicts" if the term is too young, with the time left in ms, and 1 if the server is still evicting.
 --         "settling left" instead during the wait of the first term.
 --         What acquire.lua returns otherwise, and also if others hold the lock, so that a job is
 --         skipped at once and a waiter can join the queue. A grant has two more fields. One is the count of
@@ -29,10 +29,22 @@ end
 local on_miniredis = is_assumed and acquire
 --#include readterm.lua
 --#include firstterm.lua
-if is_assumed then
+
+-- refuse removes the hold that the request may have from an unproven grant or a hand-over, and returns reply.
+-- Another host would take that hold for running work, and skip its job.
+local function refuse(reply)
+  local held = redis.pcall('GET', KEYS[1])
+  if type(held) == 'string' and string.sub(held, 1, #ARGV[1] + 1) == ARGV[1] .. '|' then redis.call('DEL', KEYS[1]) end
+  if ARGV[6] ~= '' then redis.call('ZREM', KEYS[5], ARGV[6]) end
+  return reply
+end
+
+local function check_replicas()
 --#include successor.lua
 --#include census.lua
 end
+local outnumbered = is_assumed and check_replicas()
+if outnumbered then return refuse(outnumbered) end
 
 local function held_by_others()
 --#include readlock.lua
@@ -65,7 +77,7 @@ if held_by_others() then
   -- It is a grant if one of the shared holds has expired meanwhile.
   if string.sub(answer, 1, 2) ~= '1 ' then return answer end
 end
-if is_settling then return string.format('settling %.0f', left) end
-if left then return string.format('paused %.0f %s', left, evicted) end
+if is_settling then return refuse(string.format('settling %.0f', left)) end
+if left then return refuse(string.format('paused %.0f %.0f', left, still_evicts() and 1 or 0)) end
 redis.call('SET', term_key, record or '')
-return 'unrecorded ' .. replid
+return refuse('unrecorded ' .. replid)

@@ -51,8 +51,8 @@ type Request struct {
 	Strict bool // refuse the request if others share the lock with another Limit
 	// Unanswered is true if an acquisition got no reply, and so may still reach Redis.
 	Unanswered bool
-	// HandedOver is the stored value of the shared hold that a message has granted, or empty. It
-	// spares a repeated acquisition the search among all holds.
+	// HandedOver is the stored value of a shared hold that a message or an unproven reply has granted, or
+	// empty. It spares a repeated acquisition the search among all holds.
 	HandedOver string
 }
 
@@ -189,11 +189,11 @@ func (r *Request) Keep(atLeast time.Duration) Call {
 
 // extend returns the call of e, with its guard if r needs that.
 func (r *Request) extend(e extension, keys []any, args ...any) Call {
-	if !r.AssumesServers {
+	if !r.AssumesServers && r.Servers != 1 {
 		return e.plain.call(&r.Keys, keys, args...)
 	}
 	keys = append(slices.Clip(keys), TermKey(r.Keys.prefix))
-	return e.guarded.call(&r.Keys, keys, append(args, r.Servers)...)
+	return e.guarded.call(&r.Keys, keys, append(args, r.Servers, r.AssumesServers)...)
 }
 
 // MaxHeartbeatWaiters is the maximum number of waiters in one Heartbeat: a script's arguments are

@@ -98,9 +98,10 @@ func DecodeAnswer(reply any) (Answer, error) {
 			return Answer{}, &MinUptimeError{millis(up), millis(least)}
 		}
 	case "paused":
-		var left, evicted int64
-		if _, err := fmt.Sscan(rest, &left, &evicted); err == nil {
-			return Answer{}, &YoungTermError{Left: millis(left), Evicts: evicted > 0}
+		var left int64
+		var evicts bool
+		if _, err := fmt.Sscan(rest, &left, &evicts); err == nil {
+			return Answer{}, &YoungTermError{Left: millis(left), Evicts: evicts}
 		}
 	case "settling":
 		if left, err := strconv.ParseInt(rest, 10, 64); err == nil {

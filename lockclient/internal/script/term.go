@@ -64,6 +64,7 @@ type Term struct {
 	Reviewed bool          // the term has a record, and neither a review nor a heartbeat is due
 	Evicted  int64         // keys that the server has evicted since its start
 	Settling bool          // it is the first term, and its wait has not ended
+	Evicts   bool          // the server has evicted keys, and is still a nearly full cache
 }
 
 // A TermRef names a term in calls. Its fields are ready as arguments, which saves allocations.
@@ -82,7 +83,7 @@ func DecodeTerm(reply any) (Term, error) {
 	}
 	var t Term
 	var age int64
-	if _, err := fmt.Sscan(s, &t.ID, &t.Began, &age, &t.Replicas, &t.Reviewed, &t.Evicted, &t.Settling); err != nil {
+	if _, err := fmt.Sscan(s, &t.ID, &t.Began, &age, &t.Replicas, &t.Reviewed, &t.Evicted, &t.Settling, &t.Evicts); err != nil {
 		return Term{}, unexpectedReply("term.lua", reply)
 	}
 	const maxAge = 100 * 365 * 24 * time.Hour // keeps a Duration from overflowing
@@ -137,7 +138,7 @@ func (e *UnrecordedTermError) Error() string { return "no majority has confirmed
 // A YoungTermError is the reply to Acquire if the term is younger than the lock's time to live.
 type YoungTermError struct {
 	Left    time.Duration
-	Evicts  bool // the server has evicted keys since its start
+	Evicts  bool // as in Term
 	IsFirst bool // it is the first term, so Left is at most three seconds
 }
 
