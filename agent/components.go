@@ -7,10 +7,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/peerhq/peer/agent/internal/catalog"
+	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/endpoint"
 	"github.com/peerhq/peer/agent/internal/httpapi"
 	"github.com/peerhq/peer/agent/internal/outlier"
 	"github.com/peerhq/peer/agent/internal/registry"
+	"github.com/peerhq/peer/agent/internal/sidefile"
 )
 
 // consulShutdownTimeout is how long a stopping agent waits for clients of Consul's API.
@@ -30,6 +32,7 @@ func (a *Agent) parts(r resolved) []part {
 		a.listenersPart(r),
 		a.storedServicesPart(r),
 		a.gossipPart(r),
+		{start: startFunc(a.openAgreement)},
 		a.healthChecksPart(),
 		a.rotationMemoryPart(),
 		a.absencePart(),
@@ -77,6 +80,14 @@ func (a *Agent) gossipPart(r resolved) part {
 }
 
 // healthChecksPart also publishes the services, and detects outliers.
+// openAgreement must follow the start of gossip at once, which makes the data dir look used.
+func (a *Agent) openAgreement() {
+	a.monitor.agreement = doctor.OpenAgreement(doctor.AgreementConfig{
+		File:     sidefile.Config{Dir: a.registry.DataDir(), FS: a.cfg.Seams.FS, Logger: a.logger},
+		Keyspace: a.cfg.locks().Keyspace(), HasSeeds: len(a.cfg.Join) > 0, Restarted: a.membership.restarted(a.membership.cluster.Stats()),
+	})
+}
+
 func (a *Agent) healthChecksPart() part {
 	m := a.membership
 	return part{

@@ -80,12 +80,14 @@ func startWithPrefixes(w *testcluster.World, letters string, change ...func(*age
 	return nodes
 }
 
-// granting returns a character for each node: + if it grants a lock, and - if it refuses because Redis differs.
+// granting returns a character for each node: + if it grants a lock, - if it refuses because Redis differs, and ? if
+// it has yet to compare its Redis.
 func granting(w *testcluster.World, nodes ...*testcluster.Node) (marks string) {
 	for _, n := range nodes {
 		lease, err := n.Client().Acquire(w.Context(), "probe", api.LockOptions{Wait: -1})
-		if p, ok := errors.AsType[*api.Problem](err); ok && p.Redis != nil && p.Redis.Cause == "differs" {
-			marks += "-"
+		refusals := map[string]string{"differs": "-", "uncompared": "?"}
+		if p, ok := errors.AsType[*api.Problem](err); ok && p.Redis != nil && refusals[p.Redis.Cause] != "" {
+			marks += refusals[p.Redis.Cause]
 			continue
 		}
 		if err := cmp.Or(err, n.Client().Release(w.Context(), lease)); err != nil {
@@ -114,8 +116,8 @@ func TestOnlyMostMembersGrantLocks(t *testing.T) {
 
 func TestOneWrongHostStopsNobodyElseAndNoHolder(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
-		nodes := startWithPrefixes(w, "aab")
-		right, rebooted, wrong := nodes[0], nodes[1], nodes[2]
+		nodes := startWithPrefixes(w, "baa") // the first has no seeds, so it grants a lock at once
+		wrong, right, rebooted := nodes[0], nodes[1], nodes[2]
 		held, err := wrong.Client().Acquire(w.Context(), "held", api.LockOptions{TTL: time.Hour})
 		if err != nil {
 			w.Fatal(err)
@@ -134,6 +136,66 @@ func TestOneWrongHostStopsNobodyElseAndNoHolder(t *testing.T) {
 		w.Sleep(10 * time.Second)
 		if got := granting(w, right, wrong); got != "++" || !w.Status(right).Verdict.OK {
 			w.Errorf("after the fix, the members that grant locks are %s, and the verdict is %+v; want ++ and ok", got, w.Status(right).Verdict)
+		}
+	})
+}
+
+func TestBootingHostWithTheWrongRedisNeverGrantsALock(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		nodes := startWithPrefixes(w, "aab")
+		for range 5 {
+			if got := granting(w, nodes[2]); got == "+" {
+				w.Fatal("the wrong host has granted a lock")
+			}
+		}
+		if got := granting(w, nodes...); got != "++-" {
+			w.Errorf("the members that grant locks are %s, want ++-", got)
+		}
+	})
+}
+
+func TestHostThatCannotJoinGrantsLocksOnlyIfItsRedisIsKnown(t *testing.T) {
+	prefix := func(p string) func(*testcluster.Spec) {
+		return func(s *testcluster.Spec) { s.Config = func(c *agent.Config) { c.Redis.Prefix = p } }
+	}
+	for name, tt := range map[string]struct {
+		prefixes string
+		change   func(*testcluster.Spec)
+		want     string
+	}{
+		"it has agreed before":     {"aa", nil, "+"},
+		"it has differed before":   {"ab", nil, "?"},
+		"its settings are new":     {"aa", prefix("b"), "?"},
+		"it has no seeds any more": {"ab", func(s *testcluster.Spec) { s.Join = nil }, "+"},
+		"it may run alone": {"ab", func(s *testcluster.Spec) {
+			s.Config = func(c *agent.Config) { c.AloneAfter = 30 * time.Second }
+		}, "+"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			testcluster.Virtual(t, func(w *testcluster.World) {
+				nodes := startWithPrefixes(w, tt.prefixes)
+				w.Sleep(10 * time.Second)
+				nodes[1].Stop()
+				nodes[0].Stop()
+				nodes[1].Restart(tt.change)
+				w.Sleep(time.Minute)
+				if got := granting(w, nodes[1]); got != tt.want {
+					w.Errorf("the restarted member's result is %s, want %s", got, tt.want)
+				}
+				if got := w.Status(nodes[1]).Locks.Backend.Uncompared; got != (tt.want == "?") {
+					w.Errorf("uncompared in the status = %v, want %v", got, !got)
+				}
+			})
+		})
+	}
+}
+
+func TestOnlyMemberWithARedisGrantsLocksAtOnce(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		seed := w.Start(testcluster.Spec{Name: "seed"})
+		n := w.Start(testcluster.Spec{Name: "n", Redis: true, Join: []string{seed.Addr()}})
+		if got := granting(w, n); got != "+" {
+			w.Errorf("the member's result is %s, want +", got)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/lockclient"
 )
 
 // Every agent compares its Redis with that of the same few members, the jury, and grants locks only if most
@@ -27,6 +28,12 @@ const (
 	splitCheckInterval      = 2 * time.Second
 	maxSplitCheckInterval   = time.Minute
 	maxRefusedCheckInterval = 8 * time.Second
+	// While new locks wait for the first comparison, the agent looks for jurors every firstCheckInterval, and
+	// does not back off.
+	firstCheckInterval = 100 * time.Millisecond
+	// votePatience is how long the first comparison waits for a juror that does not respond, or whose Redis is down.
+	// After a power cut, a host with the wrong database may reconnect to Redis a few seconds before the others.
+	votePatience = 10 * time.Second
 	// probeSpacing limits a new juror of a large cluster to about a hundred probes a second.
 	probeSpacing = 10 * time.Millisecond
 	// maxSplitWarnings keeps the status short when every host has a Redis of its own.
@@ -56,6 +63,13 @@ type lockComparison struct {
 	settings   []api.Warning // the warning about its settings, if any; a change needs a restart
 	backoff    time.Duration
 	nextCheck  time.Time
+	firstAsked time.Time // the first probe for which this agent's own Redis worked
+}
+
+// mayYetDiffer reports whether the first comparison still waits for this vote.
+func (c *lockComparison) mayYetDiffer() bool {
+	hasHadItsTime := !c.firstAsked.IsZero() && time.Since(c.firstAsked) >= votePatience
+	return !c.resolved && !hasHadItsTime
 }
 
 func (c *lockComparison) differs() bool { return c.mismatches > 1 && !c.abstains }
@@ -63,6 +77,9 @@ func (c *lockComparison) differs() bool { return c.mismatches > 1 && !c.abstains
 // update records the result of one probe and schedules the next, after at most maxBackoff.
 func (c *lockComparison) update(r cluster.Reach, marks markRange, self string, ours lockPlace, maxBackoff time.Duration) {
 	remote, answered := parseReport(r)
+	if marks.first != 0 && c.firstAsked.IsZero() {
+		c.firstAsked = time.Now()
+	}
 	// Only an exact match proves that the locks are shared: a different Redis server may have
 	// produced a mark inside the range at the same time.
 	exactMatch := remote.RedisMark == marks.first || remote.RedisMark == marks.last
@@ -116,20 +133,28 @@ func (old lockComparisons) renewed(v *cluster.View, jury []cluster.Member) lockC
 type splitVerdict struct {
 	warnings []api.Warning
 	refusal  error // why this agent grants no locks, or nil
+	isAgreed bool  // there is no refusal, and the votes that are still awaited could not cause one
 }
 
 // verdict counts the votes. A juror counts for this agent until it is known to differ or to abstain.
 func (all lockComparisons) verdict(jury []cluster.Member) splitVerdict {
 	var splits, settings []api.Warning
-	agreeing := 0
+	var agreeing, confirmed, awaited int
 	for _, c := range all {
 		if !c.differs() && !c.abstains {
 			agreeing++
+		}
+		if c.shares {
+			confirmed++
+		}
+		if !c.differs() && c.mayYetDiffer() {
+			awaited++
 		}
 	}
 	for _, m := range jury {
 		if m.Self {
 			agreeing++
+			confirmed++
 			continue
 		}
 		c := all[m.Name]
@@ -143,6 +168,8 @@ func (all lockComparisons) verdict(jury []cluster.Member) splitVerdict {
 		v.refusal = fmt.Errorf("this host grants no locks, because %d of the %d members that were compared keep theirs elsewhere",
 			len(splits), len(splits)+agreeing)
 	}
+	isDecided := awaited == 0 || confirmed > len(splits)+awaited
+	v.isAgreed = v.refusal == nil && isDecided
 	return v
 }
 
@@ -153,17 +180,32 @@ func (dr *Doctor) watchSplits(ctx context.Context) {
 		// Fencing tokens, and so marks, derive from the Redis server's clock. Two agents that wrote
 		// marks to different servers at the same instant could get equal marks. Jitter makes that
 		// unlikely.
-		jitter := rand.N(splitCheckInterval / 4)
+		interval := splitCheckInterval
+		if dr.awaitsComparison() {
+			interval = firstCheckInterval
+		}
+		jitter := rand.N(interval / 4)
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(splitCheckInterval - jitter):
+		case <-time.After(interval - jitter):
+		}
+		// Before the join, the view may lack most jurors. And without Redis, nothing can be compared.
+		canCompare := dr.cfg.HasJoined() && dr.cfg.Locks.Stats().Up
+		if dr.awaitsComparison() && !canCompare {
+			continue
 		}
 		view := dr.cfg.Cluster.View()
 		jury := juryOf(view)
 		comparisons = comparisons.renewed(view, jury)
 		dr.probeJurors(ctx, jury, comparisons)
-		dr.splitVerdict.Store(new(comparisons.verdict(jury)))
+		verdict := comparisons.verdict(jury)
+		dr.splitVerdict.Store(&verdict)
+		if verdict.refusal != nil {
+			dr.cfg.Agreement.record(false)
+		} else if verdict.isAgreed && canCompare {
+			dr.cfg.Agreement.record(true)
+		}
 	}
 }
 
@@ -177,7 +219,9 @@ func (dr *Doctor) probeJurors(ctx context.Context, jury []cluster.Member, compar
 		return
 	}
 	maxBackoff := maxSplitCheckInterval
-	if dr.Refusal() != nil {
+	if dr.awaitsComparison() {
+		maxBackoff = splitCheckInterval / 2
+	} else if dr.Refusal() != nil {
 		maxBackoff = maxRefusedCheckInterval
 	}
 	results, marks := dr.probeMembers(ctx, due)
@@ -191,12 +235,25 @@ func (dr *Doctor) probeJurors(ctx context.Context, jury []cluster.Member, compar
 }
 
 func (dr *Doctor) lastVerdict() splitVerdict {
-	return *cmp.Or(dr.splitVerdict.Load(), new(splitVerdict))
+	if v := dr.splitVerdict.Load(); v != nil {
+		return *v
+	}
+	return splitVerdict{}
 }
 
 // Warnings returns warnings about the jurors that do not share this agent's locks, or its settings for them.
 func (dr *Doctor) Warnings() []api.Warning { return dr.lastVerdict().warnings }
 
 // Refusal returns why this agent must grant no locks, or nil: most members keep theirs elsewhere, or as many
-// as share this agent's.
-func (dr *Doctor) Refusal() error { return dr.lastVerdict().refusal }
+// as share this agent's. It returns lockclient.ErrUncompared until that is known.
+func (dr *Doctor) Refusal() error {
+	if dr.awaitsComparison() {
+		return lockclient.ErrUncompared
+	}
+	return dr.lastVerdict().refusal
+}
+
+// awaitsComparison reports whether new locks wait for the first verdict.
+func (dr *Doctor) awaitsComparison() bool {
+	return dr.cfg.Locks != nil && !dr.cfg.Agreement.isReached.Load() && dr.lastVerdict().refusal == nil
+}

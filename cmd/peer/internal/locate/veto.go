@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/lockclient"
 )
 
 // vetoMaxAge is how long the agent's verdict is reused. The agent itself renews it about as often.
@@ -27,18 +28,31 @@ type agentVeto struct {
 func (v *agentVeto) agentStatus(ctx context.Context) api.Status {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if time.Since(v.askedAt) > vetoMaxAge {
+	if time.Since(v.askedAt) > v.maxAge() {
 		v.status = v.ask(ctx)
 		v.askedAt = time.Now()
 	}
 	return v.status
 }
 
+// maxAge returns how long the last status is reused. It is brief while requests wait for the first verdict.
+func (v *agentVeto) maxAge() time.Duration {
+	if v.status.Locks.Backend.Uncompared {
+		return vetoMaxAge / 10
+	}
+	return vetoMaxAge
+}
+
 // reason is a lockclient.Config.Veto.
 func (v *agentVeto) reason() error {
 	backend := v.agentStatus(context.Background()).Locks.Backend
-	if backend.Keyspace != v.keyspace || backend.Differs == "" {
+	switch {
+	case backend.Keyspace != v.keyspace:
 		return nil
+	case backend.Differs != "":
+		return errors.New(backend.Differs)
+	case backend.Uncompared:
+		return lockclient.ErrUncompared
 	}
-	return errors.New(backend.Differs)
+	return nil
 }

@@ -1,0 +1,53 @@
+package doctor
+
+import (
+	"sync/atomic"
+
+	"github.com/peerhq/peer/agent/internal/sidefile"
+)
+
+// An Agreement records whether this host is known to use the same Redis as the other members. Until then it grants
+// no new lock, because no later verdict would stop a leader that it has elected in the wrong database.
+//
+// The data dir remembers the result, so that a known host works while the others are down.
+type Agreement struct {
+	keyspace  string
+	file      *sidefile.File[*storedAgreement]
+	isReached atomic.Bool // never reset, because the jury's verdict refuses locks from then on
+}
+
+type storedAgreement struct {
+	Keyspace string `json:"keyspace"`
+	Agreed   bool   `json:"agreed"`
+}
+
+// AgreementConfig describes an agent that is starting.
+type AgreementConfig struct {
+	File      sidefile.Config // without Name and Schema
+	Keyspace  string          // empty without Redis
+	HasSeeds  bool
+	Restarted bool // an earlier agent has used the data dir
+}
+
+// OpenAgreement reads the stored result. It always leaves a file, because a used data dir without one
+// dates from v0.18.0 or earlier, and counts as agreed.
+func OpenAgreement(cfg AgreementConfig) *Agreement {
+	cfg.File.Name = "redis-agreement.json"
+	cfg.File.Schema = "peer.redis-agreement/v1"
+	file, stored := sidefile.Open[*storedAgreement](cfg.File)
+	isKnown := cfg.Restarted
+	if stored != nil {
+		isKnown = stored.Agreed && stored.Keyspace == cfg.Keyspace
+	}
+	a := &Agreement{keyspace: cfg.Keyspace, file: file}
+	a.record(isKnown || !cfg.HasSeeds)
+	return a
+}
+
+// record stores the result of a comparison. It is not safe for concurrent use.
+func (a *Agreement) record(agreed bool) {
+	if agreed {
+		a.isReached.Store(true)
+	}
+	a.file.Store(&storedAgreement{Keyspace: a.keyspace, Agreed: agreed})
+}
