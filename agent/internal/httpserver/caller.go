@@ -55,6 +55,10 @@ func RequireLevel(ctx context.Context, l access.Level, action string) error {
 	if note, ok := ctx.Value(wrongTokenKey{}).(string); ok {
 		action += "; " + note
 	}
+	if c.ContainerRoot {
+		return api.KindNotAllowed.Problem("root in a container may not do this: "+action,
+			"run it on the host; or pass the id of the agent's "+group+" to the container's --group-add; or "+access.TokenFix)
+	}
 	allowedUsers := "as root, as the agent's own user or as a member of its " + group
 	if c.HasUID {
 		return api.KindNotAllowed.Problem(
