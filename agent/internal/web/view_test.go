@@ -23,10 +23,10 @@ func TestPageShowsEachStateOfRedis(t *testing.T) {
 		notesOutage        bool
 	}{
 		{"none", api.LockBackend{Kind: api.BackendNone}, "not set up", "", "none", false},
-		{"connecting", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379"}, "down", "bad", "unknown", false},
-		{"up", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", Up: true}, "up", "", "unknown", false},
-		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000}, "paused for 9s", "bad", "unknown", false},
-		{"down", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "refused"}, "down", "bad", "unknown", true},
+		{"connecting", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379"}, "down", "bad", "0 held", false},
+		{"up", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", Up: true}, "up", "", "0 held", false},
+		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000}, "paused for 9s", "bad", "0 held", false},
+		{"down", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "refused"}, "down", "bad", "0 held", true},
 	} {
 		var st api.Status
 		st.Locks.Backend = c.backend
@@ -35,7 +35,7 @@ func TestPageShowsEachStateOfRedis(t *testing.T) {
 			t.Errorf("%s: Redis is shown as %q in the tone %q, want %q in %q", c.state, got.Value, got.Tone, c.redis, c.tone)
 		}
 		if got := lockFact(st.Locks).Value; got != c.locks {
-			t.Errorf("%s: locks here = %q, want %q", c.state, got, c.locks)
+			t.Errorf("%s: locks via agent = %q, want %q", c.state, got, c.locks)
 		}
 		if got := historyNote(Snapshot{Status: st}); (got != "") != c.notesOutage {
 			t.Errorf("%s: the note on the history = %q, want a note: %v", c.state, got, c.notesOutage)
