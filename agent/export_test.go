@@ -7,15 +7,6 @@ func ReceiveFromSelf(a *Agent, body []byte) {
 	a.membership.receive(a.membership.cluster.Self().Instance, body)
 }
 
-// These functions compute parts of the status, and need no running agent.
-var (
-	Verdict     = verdict
-	CheckJoined = checkJoined
-	RedisCheck  = redisCheckOf
-	NameCase    = nameCaseWarnings
-	Unseen      = unseenMembers
-)
-
 // ServicesOf returns the cluster's services as the agent sees them.
 func ServicesOf(a *Agent) api.Services {
 	s, _ := a.membership.catalog.Services()

@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/registry"
 	"github.com/peerhq/peer/agent/internal/rotation"
+	"github.com/peerhq/peer/agent/internal/status"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 )
@@ -33,7 +34,7 @@ func (ms *membership) Members() api.Members {
 	for i, m := range out.Members {
 		out.Members[i].Eligible = rotation.OfMember(m) == selected
 	}
-	missing := unseenMembers(ms.cluster.Stats().Unseen, ms.startedAt())
+	missing := status.Unseen(ms.cluster.Stats().Unseen, ms.startedAt())
 	for _, u := range missing {
 		absent := time.Duration(u.AbsentMS) * time.Millisecond
 		out.Members = append(out.Members, api.Member{

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/status"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/checks"
@@ -23,7 +24,7 @@ func (mon *monitor) Ready() (bool, []api.Check) {
 			Name: "services", Status: api.CheckFail, Text: "waiting for the first health check since the restart: " + text.ShortList(keys),
 		})
 	}
-	return noneFailed(results), results
+	return status.IsReady(results), results
 }
 
 // unprobedInstances returns the keys of this host's instances that were in rotation before the restart,
@@ -41,20 +42,12 @@ func (ms *membership) unprobedInstances(stats cluster.Stats) (keys []string) {
 	return keys
 }
 
-func noneFailed(checks []api.Check) bool {
-	for _, c := range checks {
-		if c.Status == api.CheckFail {
-			return false
-		}
-	}
-	return true
-}
-
 // checkReady returns the readiness checks: gossip runs, the agent has joined, and Redis
 // works.
 func (mon *monitor) checkReady(v *cluster.View, cs cluster.Stats) []api.Check {
 	return []api.Check{
-		mon.membership.checkGossip(cs), mon.membership.checkJoined(v, cs),
-		mon.locks.checkRedis(mon.reloader.current.Load().Ready.RequireRedis),
+		status.CheckGossip(mon.membership.phase.Load().(api.Phase), cs, mon.membership.addr()),
+		mon.membership.checkJoined(v, cs),
+		status.CheckRedis(mon.locks.status().Backend, mon.reloader.current.Load().Ready.RequireRedis),
 	}
 }

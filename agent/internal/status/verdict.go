@@ -1,4 +1,4 @@
-package agent
+package status
 
 import (
 	"fmt"
@@ -65,7 +65,7 @@ func verdict(s api.Status, v *cluster.View, now time.Time) api.Verdict {
 		details[len(reasons)] = election.ExplainStall(e)
 		reasons = append(reasons, e.Text)
 	}
-	if down := downWithoutStall(s, v); len(down) > 0 {
+	if down := DownWithoutStall(s, v); len(down) > 0 {
 		reasons = append(reasons, describeDown(down))
 	}
 	redisDiffers := slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == warning.RedisDiffers })
@@ -119,8 +119,8 @@ func describeDown(services []string) string {
 	return fmt.Sprintf("%d services have no instance in rotation: %s", len(services), text.ShortList(services))
 }
 
-// downWithoutStall returns the services that are down, except those of stalled elections.
-func downWithoutStall(s api.Status, v *cluster.View) []string {
+// DownWithoutStall returns the services that are down, except those of stalled elections.
+func DownWithoutStall(s api.Status, v *cluster.View) []string {
 	down := slices.Clone(s.Services.Down)
 	for _, m := range v.Members {
 		for _, c := range m.Candidates {
