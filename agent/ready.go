@@ -6,9 +6,9 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/status"
-	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/checks"
+	"github.com/peerhq/peer/internal/app/describe"
 )
 
 // firstProbeWait is how long after a restart the first probes may delay readiness. It is twice a
@@ -21,7 +21,7 @@ func (mon *monitor) Ready() (bool, []api.Check) {
 	results := mon.checkReady(mon.membership.cluster.View(), stats)
 	if keys := mon.membership.unprobedInstances(stats); len(keys) > 0 {
 		results = append(results, api.Check{
-			Name: "services", Status: api.CheckFail, Text: "waiting for the first health check since the restart: " + text.ShortList(keys),
+			Name: "services", Status: api.CheckFail, Text: "waiting for the first health check since the restart: " + describe.ShortList(keys),
 		})
 	}
 	return status.IsReady(results), results

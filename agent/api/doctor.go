@@ -34,6 +34,8 @@ type Note struct {
 	About   string `json:"about"`
 	Text    string `json:"text"`
 	Warning bool   `json:"warning,omitempty"` // it needs attention, unless it is intended
+	// Kind says what a warning is about. SubjectJob includes elections.
+	Kind SubjectKind `json:"kind,omitempty"`
 }
 
 // MemberWays reports which network paths between the agent and another member work.

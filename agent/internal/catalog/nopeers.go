@@ -10,8 +10,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/rotation"
-	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/hint"
 )
 
@@ -102,7 +102,7 @@ func summarizeReasons(s *Service, q api.NextQuery) string {
 		return cmp.Or(len(names[b])-len(names[a]), strings.Compare(a, b))
 	})
 	for i, why := range order {
-		order[i] = fmt.Sprintf("%d %s (%s)", len(names[why]), why, text.ShortList(slices.Compact(names[why])))
+		order[i] = fmt.Sprintf("%d %s (%s)", len(names[why]), why, describe.ShortList(slices.Compact(names[why])))
 	}
 	return strings.Join(order, ", ")
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/app/describe"
 )
 
@@ -33,13 +32,11 @@ func (d *diagnosis) noteUnhealthy(services []api.ServiceGroup, member string) {
 		}
 		if len(elsewhere) > 0 {
 			slices.Sort(elsewhere)
-			d.addServiceWarning(service.Name, "unhealthy on %s: run `peer services --local` there %s", text.ShortList(slices.Compact(elsewhere)), purpose)
+			d.addServiceWarning(service.Name, "unhealthy on %s: run `peer services --local` there %s", describe.ShortList(slices.Compact(elsewhere)), purpose)
 		}
 	}
 }
 
 func (d *diagnosis) addServiceWarning(service, format string, args ...any) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.Notes = append(d.Notes, api.Note{About: "service " + service, Text: fmt.Sprintf(format, args...), Warning: true})
+	d.addWarning(api.SubjectService, "service "+service, fmt.Sprintf(format, args...))
 }

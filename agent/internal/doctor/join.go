@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
@@ -56,7 +57,7 @@ func (d *diagnosis) checkSeeds(s api.Status, stats cluster.Stats, members []api.
 		for _, addr := range stats.SeedsRefusingKey {
 			addrs = append(addrs, addr.String())
 		}
-		d.addNote("seeds", "the gossip key is refused at %s: look there for an outdated key or another cluster", text.ShortList(addrs))
+		d.addNote("seeds", "the gossip key is refused at %s: look there for an outdated key or another cluster", describe.ShortList(addrs))
 	}
 	for _, seed := range stats.Seeds {
 		// If the seed is a known member, checkMembers reports its failure.

@@ -69,7 +69,7 @@ func (d *diagnosis) checkFailover(servers int, f lockclient.Forecast) {
 	case warned && servers >= 3:
 		d.addFinding("redis", w.Code, w.Text, w.Fix)
 	case warned:
-		d.addWarning("redis", w)
+		d.addWarning(api.SubjectRedis, "redis", w.Text+"; "+w.Fix)
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/rotation"
-	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
@@ -121,7 +121,7 @@ func claimWarning(name string, instances []string) api.Warning {
 	return api.Warning{
 		Code: warning.ServiceClaimed,
 		Text: fmt.Sprintf("the service %q had no owner and now belongs to you, so the application that registered %s over TCP can no longer register or deregister it",
-			name, text.ShortList(instances)),
+			name, describe.ShortList(instances)),
 		Fix: "if it must, deregister your instance, and register it over TCP without the token",
 	}
 }

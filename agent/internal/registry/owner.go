@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/hint"
 )
 
@@ -111,7 +112,7 @@ func (h *hostState) authorizeNewInstance(c access.Caller, name string, owner *in
 	return api.KindNotAllowed.Problem(
 		fmt.Sprintf("the service %q belongs to %s, whose process has ended without deregistering it",
 			text.Clip(name), access.Caller{HasUID: true, UID: *owner}),
-		"as that user or as an operator, run "+text.ShortList(commands)+"; then try again")
+		"as that user or as an operator, run "+describe.ShortList(commands)+"; then try again")
 }
 
 // isPrivileged reports whether owner is root or self, the agent's user.

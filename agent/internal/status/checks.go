@@ -96,11 +96,11 @@ func CheckJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 	case n == 1 && refused:
 		c.Text = "the only seed refuses this member: " + text.OneLine(cs.Seeds[0].Err)
 	case refused:
-		c.Text = fmt.Sprintf("none of %d seeds accepts this member: %s", n, text.ShortListSep(failures, "; ", "; and "))
+		c.Text = fmt.Sprintf("none of %d seeds accepts this member: %s", n, describe.ShortListSep(failures, "; ", "; and "))
 	case n == 1:
 		c.Text = "the only seed does not answer: " + text.OneLine(cs.Seeds[0].Err)
 	default:
-		c.Text = fmt.Sprintf("none of %d seeds answers: %s", n, text.ShortListSep(failures, "; ", "; and "))
+		c.Text = fmt.Sprintf("none of %d seeds answers: %s", n, describe.ShortListSep(failures, "; ", "; and "))
 	}
 	return c
 }

@@ -99,7 +99,7 @@ func TestReadinessAndVerdictInEachStateOfRedis(t *testing.T) {
 		}
 		s := api.Status{Locks: api.StatusLocks{Backend: c.backend}, Checks: []api.Check{check}}
 		want := "0 of 0 peers alive; " + cmp.Or(c.verdict, c.check)
-		if got := verdict(s, &cluster.View{}, noon); got.OK != ok || got.Text != want {
+		if got := verdict(s, Inputs{View: &cluster.View{}, Now: noon}); got.OK != ok || got.Text != want {
 			t.Errorf("%s: the verdict = %+v, want %q, ok: %v", c.state, got, want, ok)
 		}
 	}

@@ -81,7 +81,7 @@ func Build(in Inputs) api.Status {
 		}
 		s.Cluster.Seeds = append(s.Cluster.Seeds, out)
 	}
-	s.Verdict = verdict(s, v, in.Now)
+	s.Verdict = verdict(s, in)
 	return s
 }
 

@@ -75,7 +75,7 @@ func TestStatusSummarizesClusterHealth(t *testing.T) {
 		s.Cluster.Unseen = Unseen(tt.unseen, noon)
 		s.Cluster.Alive = v.Count(cluster.Alive)
 		s.Cluster.Size = len(v.Members) + len(s.Cluster.Unseen)
-		if got := verdict(s, v, noon); got.OK != tt.ok || got.Text != tt.want {
+		if got := verdict(s, Inputs{View: v, Now: noon}); got.OK != tt.ok || got.Text != tt.want {
 			t.Errorf("Verdict = %v %q\nwant %v %q", got.OK, got.Text, tt.ok, tt.want)
 		}
 	}
@@ -87,7 +87,7 @@ func TestHealthSummaryCountsDownAndDrainedServices(t *testing.T) {
 		Services: api.StatusServices{Down: []string{"old", "shop"}, Drained: []string{"db", "web"}},
 	}
 	const want = "2 of 2 peers alive; 2 services have no instance in rotation: old, shop; 2 services are draining on every host: db, web"
-	if got := verdict(s, &cluster.View{}, noon).Text; got != want {
+	if got := verdict(s, Inputs{View: &cluster.View{}, Now: noon}).Text; got != want {
 		t.Errorf("Verdict().Text = %q\nwant %q", got, want)
 	}
 }
@@ -130,7 +130,7 @@ func TestPageLinksEachReasonToItsRow(t *testing.T) {
 			Checks:    []api.Check{{Name: "redis", Status: api.CheckFail, Text: "Redis is down"}},
 			Warnings:  []api.Warning{{Code: warning.RedisDiffers}},
 		}
-		s.Verdict = verdict(s, v, noon)
+		s.Verdict = verdict(s, Inputs{View: v, Now: noon})
 		var got []string
 		for _, r := range web.NewView(web.Snapshot{Status: s}).Verdict.Reasons {
 			got = append(got, r.Link)

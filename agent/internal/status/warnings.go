@@ -8,9 +8,9 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/absence"
-	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/checks"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/internal/base/warning"
 )
@@ -82,7 +82,7 @@ func loopbackWarnings(v *cluster.View) []api.Warning {
 		return nil
 	}
 	return []api.Warning{{
-		Code: warning.ServiceAddress, Text: "other hosts cannot reach a server that listens only on loopback: " + text.ShortList(instances),
+		Code: warning.ServiceAddress, Text: "other hosts cannot reach a server that listens only on loopback: " + describe.ShortList(instances),
 		Fix: "make it listen on all addresses, or register it with `--local --at 127.0.0.1` if only its own host uses it",
 	}}
 }
@@ -96,11 +96,15 @@ func notReturnedWarnings(v *cluster.View, cs cluster.Stats, now time.Time) []api
 	}
 	w := api.Warning{
 		Code: warning.NotReturned,
-		Text: fmt.Sprintf("%s stopped over %.0f minutes ago and did not return", text.ShortList(names), absence.ReturnLimit.Minutes()),
+		Text: describeNotReturned(names...),
 		Fix:  "start their agents, or run `peer forget NAME` for each host that will not come back",
 	}
 	if len(names) == 1 {
 		w.Fix = "start its agent, or run " + hint.Command("peer forget %s", names[0]) + " if it will not come back"
 	}
 	return []api.Warning{w}
+}
+
+func describeNotReturned(names ...string) string {
+	return fmt.Sprintf("%s stopped over %.0f minutes ago and did not return", describe.ShortList(names), absence.ReturnLimit.Minutes())
 }

@@ -15,8 +15,11 @@ func TestCommandsAreShownAsCode(t *testing.T) {
 	const check = "run `peer forget NAME`"
 	page := render(t, web.Snapshot{
 		Status: api.Status{
-			Verdict:  api.Verdict{Reasons: []string{"`reboot` has no leader", check}},
-			Checks:   []api.Check{{Text: check}},
+			Verdict: api.Verdict{Problems: []api.StatusProblem{
+				{Kind: api.SubjectElection, Text: "`reboot` has no leader", Outage: true},
+				{Kind: api.SubjectAgent, Text: check, Outage: true},
+			}},
+			Checks:   []api.Check{{Status: api.CheckFail, Text: check}},
 			Warnings: []api.Warning{{Text: "the job `halt` has failed", Fix: "see `peer history a` or `peer locks`, not `this"}},
 		},
 		ServicesProblem: &api.Problem{Fix: "`peer status`"},

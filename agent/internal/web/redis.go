@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/base/warning"
 )
@@ -38,7 +39,9 @@ func (d redisDoubt) asOutage(st api.Status) api.Status {
 	st.Checks = slices.DeleteFunc(slices.Clone(st.Checks), func(c api.Check) bool { return c.Name == "redis" })
 	st.Checks = append(st.Checks, api.Check{Name: "redis", Status: api.CheckWarn, Text: d.text})
 	st.Verdict.OK = false
-	st.Verdict.Reasons = slices.Concat([]string{d.text}, st.Verdict.Reasons)
+	outage := describe.NewProblem(api.SubjectRedis, st.Node.Name, "", d.text)
+	outage.Outage = true
+	st.Verdict.Problems = slices.Concat([]api.StatusProblem{outage}, st.Verdict.Problems)
 	return st
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/describe"
@@ -95,8 +94,9 @@ const (
 
 // outages returns the reasons of the verdict, worst first.
 func outages(st api.Status) (out []Reason) {
-	for i, text := range st.Verdict.Reasons {
-		id, rank := subjectOf(text, st)
+	for i, reason := range describe.Reasons(st.Verdict.Problems) {
+		text := reason.String()
+		id, rank := placeOf(reason)
 		r := Reason{Key: rowKey(i, id), Text: plainMessage(text), State: "fail", Link: "/#" + id, rank: rank}
 		if rank == rankCheck {
 			r.Text = parseAdvice(text) // a readiness check includes its fix
@@ -107,33 +107,23 @@ func outages(st api.Status) (out []Reason) {
 	return out
 }
 
-// subjectOf returns the ID of the row that a reason is about, or of the section if it is about
-// several rows. The status has its reasons only as text, so TestPageLinksEachReasonToItsRow in
-// package agent keeps this function in step with their wording.
-func subjectOf(reason string, st api.Status) (id string, rank int) {
-	if slices.ContainsFunc(st.Checks, func(c api.Check) bool { return c.Text == reason }) {
-		return "h-ready", rankCheck
-	}
-	for _, e := range st.Elections.Stalled {
-		if strings.HasPrefix(reason, e.Text) {
-			return rowID(KindElection, e.Name), rankElection
-		}
-	}
-	if rest, ok := strings.CutPrefix(reason, "no instance of "); ok {
-		return rowID(KindService, strings.TrimSuffix(rest, " is in rotation")), rankService
-	}
-	name, rest, _ := strings.Cut(strings.TrimPrefix(reason, "another member named "), " ")
+// placeOf returns the ID of the row that r is about, or of the section if it is about several rows.
+func placeOf(r describe.Reason) (id string, rank int) {
 	switch {
-	case reason == "members do not share their locks":
+	case r.Kind == api.SubjectWarning:
 		return "h-warnings", rankLocks
-	case strings.HasPrefix(rest, "services have no instance"):
+	case r.Kind == api.SubjectService && len(r.Subjects) > 1:
 		return "services", rankService
-	case strings.HasPrefix(reason, "this member "):
-		return rowID(KindMember, st.Node.Name), rankMember
-	case strings.HasSuffix(reason, " not seen since this agent started"):
+	case r.Kind == api.SubjectService:
+		return rowID(KindService, r.Subject), rankService
+	case r.Kind == api.SubjectElection:
+		return rowID(KindElection, r.Subject), rankElection
+	case r.Condition == api.ConditionUnseen:
 		return "unseen", rankMember
+	case r.Kind == api.SubjectMember:
+		return rowID(KindMember, r.Subject), rankMember
 	}
-	return rowID(KindMember, name), rankMember
+	return "h-ready", rankCheck
 }
 
 // rowID returns the ID of a row on the overview. It needs no further escaping in a URL.

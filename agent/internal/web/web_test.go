@@ -31,7 +31,7 @@ func snapshot(s string) web.Snapshot {
 	return web.Snapshot{
 		Status: api.Status{
 			AsOf:     asOf,
-			Verdict:  api.Verdict{Text: s, Reasons: []string{s + "1"}},
+			Verdict:  api.Verdict{Text: s, Problems: []api.StatusProblem{{Kind: api.SubjectMember, Subject: s, Text: s + "1", Outage: true}}},
 			Node:     api.StatusNode{Name: s, Instance: s, Addr: s, HTTPAddr: s, Version: s, Mode: "dev", State: api.Phase(s), StartedAt: ago},
 			Cluster:  api.StatusCluster{Label: s, Size: 3, Alive: 1, Encrypted: true, KeyFingerprint: s, Seeds: []api.StatusSeed{{Addr: s, LastError: s}, {Addr: s, LastOKAt: &ago}}, Unseen: []api.StatusUnseen{{Name: s, Addr: s, AbsentMS: 3000, Since: ago}}},
 			Locks:    api.StatusLocks{Backend: api.LockBackend{Kind: "redis", Addr: s, LastError: s, LatencyMS: &ms}},
@@ -358,9 +358,13 @@ func TestHeadlineIsShortAndLimitsReasons(t *testing.T) {
 		{3, failed[:2], failed[:2], "The cluster needs attention"},
 		{41, failed, append(failed[:12:12], "28 more: see below"), "The cluster needs attention"},
 	} {
+		var problems []api.StatusProblem
+		for _, text := range c.reasons {
+			problems = append(problems, api.StatusProblem{Kind: api.SubjectMember, Text: text, Outage: true})
+		}
 		got := web.NewView(web.Snapshot{Status: api.Status{
 			Cluster: api.StatusCluster{Size: c.size},
-			Verdict: api.Verdict{OK: c.reasons == nil, Text: "what peer status prints; " + strings.Join(c.reasons, "; "), Reasons: c.reasons},
+			Verdict: api.Verdict{OK: c.reasons == nil, Text: "what peer status prints; " + strings.Join(c.reasons, "; "), Problems: problems},
 		}}).Verdict
 		var below []string
 		for _, r := range got.Reasons {

@@ -57,5 +57,8 @@ var warningCaveats = map[string]string{
 	warning.UDPBlocked:        noCaveat,
 }
 
+// NeedsAttention reports whether the warning with this code belongs in the headline.
+func NeedsAttention(code string) bool { return warningCaveats[code] != noCaveat }
+
 // Caveats summarises the problems that do not affect the verdict, or returns "".
 func Caveats(s api.Status) string { return strings.Join(RankedCaveats(s), " and ") }

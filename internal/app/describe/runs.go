@@ -11,7 +11,7 @@ import (
 func RunProblems(problems []api.ExpectedName) string {
 	jobs := 0
 	for _, p := range problems {
-		if p.Problem == api.RunFailed || p.Problem == api.RunOverdue {
+		if KindOfRun(p.Problem) == api.SubjectJob {
 			jobs++
 		}
 	}
@@ -27,6 +27,14 @@ func RunProblems(problems []api.ExpectedName) string {
 		return count(elections, "election") + predicate
 	}
 	return count(jobs, "job") + " and " + count(elections, "election") + predicate
+}
+
+// KindOfRun says whether a job or an election has this problem.
+func KindOfRun(problem api.RunProblem) api.SubjectKind {
+	if problem == api.RunFailed || problem == api.RunOverdue {
+		return api.SubjectJob
+	}
+	return api.SubjectElection
 }
 
 // WithForcedStop returns text, which may be empty, followed by what was cut short at the end of a run.

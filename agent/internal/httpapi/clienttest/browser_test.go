@@ -348,7 +348,7 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 				a.shards.Elections = a.shards.Elections[1:]
 				a.history.Runs = a.history.Runs[:1]
 				a.services.Services = a.services.Services[1:]
-				a.status.Verdict = api.Verdict{Text: "1 of 2 peers alive", Reasons: []string{"one", "two"}}
+				a.status.Verdict = twoOutages
 				a.status.Warnings = []api.Warning{{Code: "w", Text: "a warning"}}
 				a.status.Checks = nil
 				a.status.Cluster.Seeds = nil
@@ -392,7 +392,7 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 		a.locks.Locks = []api.Lock{{Name: evil, Holder: &api.LockHolder{Node: evil, Command: evil}, Waiters: []api.LockWaiter{{Node: evil}}}}
 		a.history.Runs = []api.Run{{Name: evil, Node: evil, Started: a.status.AsOf, Outcome: api.RunLost, Reason: evil}}
 		a.status.Warnings = []api.Warning{{Code: evil, Text: evil, Fix: evil}}
-		a.status.Verdict = api.Verdict{Text: evil, Reasons: []string{evil}}
+		a.status.Verdict = api.Verdict{Text: evil, Problems: []api.StatusProblem{{Kind: api.SubjectMember, Subject: evil, Text: evil, Outage: true}}}
 		a.status.Cluster.Label = evil
 		a.status.Node.Name = evil
 		a.status.Cluster.Seeds = []api.StatusSeed{{Addr: evil, LastError: evil}}

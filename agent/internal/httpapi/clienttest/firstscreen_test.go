@@ -22,6 +22,11 @@ const (
 // openTimelines is a script that returns the names of the timelines whose lanes can be seen.
 const openTimelines = `[...document.querySelectorAll("li.work")].filter((w) => w.querySelector(".lanes").checkVisibility()).map((w) => w.dataset.key).join()`
 
+var twoOutages = api.Verdict{Problems: []api.StatusProblem{
+	{Kind: api.SubjectMember, Subject: "host-5", Text: "host-5 has failed", Outage: true},
+	{Kind: api.SubjectElection, Subject: "leader-1", Text: "leader-1 has no leader", Outage: true},
+}}
+
 func TestStatusPageShowsKeyFactsWithoutScrolling(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
@@ -30,7 +35,7 @@ func TestStatusPageShowsKeyFactsWithoutScrolling(t *testing.T) {
 	t.Run("it has the verdict, members, rotation and locks", func(t *testing.T) {
 		troubled := smallCluster()
 		troubled.setState("host-5", "failed")
-		troubled.status.Verdict = api.Verdict{Reasons: []string{"host-5 has failed", "leader-1 has no leader"}}
+		troubled.status.Verdict = twoOutages
 		troubled.shards.Elections[0].Unowned = []int{0}
 		for _, tt := range []struct {
 			agent         *fakeAgent
@@ -68,7 +73,7 @@ func TestStatusPageShowsKeyFactsWithoutScrolling(t *testing.T) {
 		ctx, c := openTab(t, b)
 		run(t, ctx, chromedp.Navigate(url))
 		a.change(func(a *fakeAgent) {
-			a.status.Verdict = api.Verdict{Reasons: []string{"host-5 failed", "leader-1 has no leader"}}
+			a.status.Verdict = twoOutages
 			a.status.Elections.Stalled = []api.StalledElection{{Name: "leader-1", Text: "leader-1 has no leader"}}
 			a.status.Services.Degraded = []api.DegradedService{{Name: "api", Instances: 5, InRotation: 1}}
 		})

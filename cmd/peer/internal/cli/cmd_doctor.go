@@ -187,7 +187,7 @@ func diagnoseHost(inv *invocation, unreachable *api.UnreachableError, name strin
 func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 	switch n := len(d.Findings); {
 	case n == 0 && slices.ContainsFunc(d.Notes, func(n api.Note) bool { return n.Warning }):
-		t.Add(output.Warn, "ok", "the cluster is healthy, but some "+subjectsOfWarnings(d.Notes)+" need attention")
+		t.Add(output.Warn, "ok", "the cluster is healthy, but "+whatNeedsAttention(d.Notes))
 	case n == 0:
 		t.Add(output.Good, "ok", "no problems found")
 	case n == 1:
@@ -212,25 +212,24 @@ func drawDiagnosis(t *output.Table, d api.Diagnosis) {
 	}
 }
 
-// subjectsOfWarnings says what the notes that are marked as warnings are about.
-func subjectsOfWarnings(notes []api.Note) string {
-	var services, others bool
+// whatNeedsAttention returns a clause about the notes that are marked as warnings.
+func whatNeedsAttention(notes []api.Note) string {
+	kinds := map[api.SubjectKind]bool{}
 	for _, n := range notes {
-		switch {
-		case !n.Warning:
-		case strings.HasPrefix(n.About, "service "):
-			services = true
-		default:
-			others = true
+		if n.Warning {
+			kinds[n.Kind] = true
 		}
 	}
 	switch {
-	case services && others:
-		return "service instances, and some jobs or elections,"
-	case services:
-		return "service instances"
+	case len(kinds) > 1:
+	case kinds[api.SubjectService]:
+		return "some service instances need attention"
+	case kinds[api.SubjectJob]:
+		return "some jobs or elections need attention"
+	case kinds[api.SubjectRedis]:
+		return "Redis needs attention"
 	}
-	return "jobs or elections"
+	return "some of the notes below need attention"
 }
 
 // problemNumber returns the mark that tells a problem from a note without colour. It ends the row,

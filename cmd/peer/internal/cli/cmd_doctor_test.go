@@ -45,13 +45,15 @@ func TestDoctorNumbersProblemsButNotNotes(t *testing.T) {
 }
 
 func TestDoctorsHeadlineNamesWhatNeedsAttention(t *testing.T) {
-	unhealthy := api.Note{About: "service web", Warning: true}
-	failedJob := api.Note{About: "expected", Warning: true}
+	unhealthy := api.Note{About: "service web", Warning: true, Kind: api.SubjectService}
+	failedJob := api.Note{About: "runs", Warning: true, Kind: api.SubjectJob}
 	for want, notes := range map[string][]api.Note{
-		"no problems found":                                     {{About: "service syslog"}},
-		"but some service instances need attention":             {unhealthy},
-		"but some jobs or elections need attention":             {failedJob},
-		"instances, and some jobs or elections, need attention": {failedJob, unhealthy},
+		"no problems found":                          {{About: "service syslog"}},
+		"but some service instances need attention":  {unhealthy},
+		"but some jobs or elections need attention":  {failedJob},
+		"but Redis needs attention":                  {{About: "redis", Warning: true, Kind: api.SubjectRedis}},
+		"but some of the notes below need attention": {failedJob, unhealthy},
+		"of the notes below need attention":          {{About: "runs", Warning: true}}, // v0.18.0 sends no kind
 	} {
 		var table output.Table
 		drawDiagnosis(&table, api.Diagnosis{Notes: notes})

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,7 +19,7 @@ func TestStatusDoesNotCallAPausedRedisDown(t *testing.T) {
 	s.Elections.Known = 1
 	s.Expected.Unknown = &api.Unknown{}
 	var table output.Table
-	drawStatus(&table, s, nil, false)
+	drawStatus(&table, s, false)
 	var out strings.Builder
 	if err := table.Write(&out, false); err != nil {
 		t.Fatal(err)
@@ -33,7 +34,7 @@ func TestStatusDoesNotCallAPausedRedisDown(t *testing.T) {
 // statusRows returns the text of the rows of `peer status`, by label.
 func statusRows(s api.Status) map[string]string {
 	var table output.Table
-	drawStatus(&table, s, nil, false)
+	drawStatus(&table, s, false)
 	rows := map[string]string{}
 	for _, line := range table.Lines() {
 		label, text, _ := strings.Cut(line.Text, " ")
@@ -118,8 +119,7 @@ func TestStatusDoesNotPointToTheDoctorForAPauseAlone(t *testing.T) {
 				if s.Verdict.OK {
 					w.Fatalf("the verdict = %+v, want one that is not ok", s.Verdict)
 				}
-				elections := electionsInPause(s, func() (api.Shards, error) { return client.Shards(w.Context()) })
-				out := textOf(func(t *output.Table) { drawStatus(t, s, elections, false) })
+				out := textOf(func(t *output.Table) { drawStatus(t, s, false) })
 				if got := strings.Contains(out, "`peer doctor` says how"); got != c.wantPointer {
 					w.Errorf("the status points to the doctor: %v, want %v:\n%s", got, c.wantPointer, out)
 				}
@@ -129,5 +129,21 @@ func TestStatusDoesNotPointToTheDoctorForAPauseAlone(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// The headline has room for three reasons, without their details. The rest follow it.
+func TestStatusListsWhatTheHeadlineOmits(t *testing.T) {
+	v := api.Verdict{Problems: []api.StatusProblem{
+		{Text: "b not seen", Subject: "b", Condition: api.ConditionUnseen, Outage: true},
+		{Text: "c not seen", Subject: "c", Condition: api.ConditionUnseen, Outage: true},
+		{Text: "db has no leader", Detail: "because its worker fails", Outage: true},
+		{Text: "web is down", Outage: true},
+		{Text: "no seed answers", Outage: true},
+		{Text: "a job has failed"},
+	}}
+	want := []string{"db has no leader, because its worker fails", "no seed answers"}
+	if got := furtherReasons(v); !slices.Equal(got, want) {
+		t.Errorf("furtherReasons = %q, want %q", got, want)
 	}
 }

@@ -103,7 +103,7 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 					s.must(err)
 					s.Sleep(500 * time.Millisecond)
 				}
-				status := textOf(func(t *output.Table) { drawStatus(t, s.Status(s.nodes[0]), nil, false) })
+				status := textOf(func(t *output.Table) { drawStatus(t, s.Status(s.nodes[0]), false) })
 				s.says("status", status, `^locks.*, 10\d(\.\d+)? ?ms`, true)
 				s.says("page", s.get("/page.json"), `"up, 10\d\b`, true)
 				s.says("metrics", s.get("/metrics"), `^peer_\w+latency_seconds 0\.1`, true)
@@ -239,7 +239,7 @@ func (s *site) compare(want truth) {
 	var screen topScreen
 	screen.status = doc
 	var (
-		status  = textOf(func(t *output.Table) { drawStatus(t, doc, nil, false) })
+		status  = textOf(func(t *output.Table) { drawStatus(t, doc, false) })
 		shards  = textOf(func(t *output.Table) { drawElections(t, elections, false) }) // also a tab of top
 		doctor  = textOf(func(t *output.Table) { drawDiagnosis(t, diagnosis) })
 		top     = fmt.Sprintf("%.80s", screen.headline().Text)
