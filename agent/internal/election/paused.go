@@ -33,7 +33,7 @@ func (e stalledElection) report(inRedis expected.Snapshot) api.StalledElection {
 	out.Candidates = slices.Clone(out.Candidates)
 	for i, c := range out.Candidates {
 		if e.able[c.Node] {
-			out.Candidates[i].Reason = fmt.Sprintf("the new Redis primary pauses the lock for its time to live, of which %v have passed",
+			out.Candidates[i].Reason = fmt.Sprintf("Redis restarted or failed over %v ago, and pauses the lock for its time to live",
 				inRedis.Majority.Age.Truncate(time.Second))
 		}
 	}

@@ -32,7 +32,7 @@ const (
 	OutOfRotation      = "out_of_rotation"     // This member keeps dropping out of rotation, and must wait to return.
 	PacketsLost        = "packets_lost"        // Most heartbeats between this member and its neighbours are lost or late.
 	RedisDiffers       = "redis_differs"       // Members keep their locks in different places, so only most of them grant any.
-	RedisNewPrimary    = "redis_new_primary"   // Redis has a new primary, so each lock is paused for its time to live.
+	RedisNewPrimary    = "redis_new_primary"   // Redis has restarted or failed over, so each lock pauses for its time to live.
 	RedisNoFailover    = "redis_no_failover"   // Locks work now, but would not return if the Redis primary's host died.
 	ReloadRefused      = "reload_refused"      // The last reload failed, so the agent still uses its old settings.
 	RestartDue         = "restart_due"         // The last reload found changed settings that take effect only after a restart.

@@ -24,7 +24,7 @@ func TestStatusDoesNotCallAPausedRedisDown(t *testing.T) {
 	if err := table.Write(&out, false); err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"redis db:6379 has a new primary; needs a majority of 3 servers", "until the pause ends"} {
+	for _, want := range []string{"redis db:6379 has restarted or failed over; needs a majority of 3 servers", "until the pause ends"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("the status lacks %q:\n%s", want, &out)
 		}
@@ -54,7 +54,7 @@ func TestCommandsShowEachStateOfRedis(t *testing.T) {
 		{"none", api.LockBackend{Kind: api.BackendNone}, "no Redis configured", "Redis responds", false},
 		{"connecting", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379"}, "redis db:6379 is down: not reached yet; " + held, "Redis responds", true},
 		{"up", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", Up: true}, "redis db:6379, -; " + held, "Redis responds", false},
-		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000}, "redis db:6379 has a new primary; " + held, "the pause ends", true},
+		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000}, "redis db:6379 has restarted or failed over; " + held, "the pause ends", true},
 		{"down", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "refused"}, "redis db:6379 is down: refused; " + held, "Redis responds", true},
 	} {
 		var s api.Status
