@@ -10,6 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/endpoint"
 	"github.com/peerhq/peer/agent/internal/httpapi"
+	"github.com/peerhq/peer/agent/internal/metrics"
 	"github.com/peerhq/peer/agent/internal/outlier"
 	"github.com/peerhq/peer/agent/internal/registry"
 	"github.com/peerhq/peer/agent/internal/sidefile"
@@ -142,14 +143,18 @@ func (a *Agent) stopConsul(ctx context.Context) error {
 
 // serveAPI begins to serve HTTP requests on the open listeners.
 func (a *Agent) serveAPI() error {
-	metrics := prometheus.Gatherers{a.monitor.newMetrics()}
+	own := metrics.NewRegistry(a.monitor.sample)
+	if a.locks.client != nil {
+		a.locks.metrics.Register(own, a.locks.client, a.cfg.Cluster)
+	}
+	gatherers := prometheus.Gatherers{own}
 	if a.consul != nil {
-		metrics = append(metrics, a.consul.Metrics())
+		gatherers = append(gatherers, a.consul.Metrics())
 	}
 	b := apiBackend{a.membership, a.monitor, a.reloader, a.log, a.lifecycle}
 	n := a.membership
 	return a.reloader.serve(a.consul, httpapi.Agent{
-		View: b, Host: b, Admin: b, Process: b, Metrics: metrics, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
+		View: b, Host: b, Admin: b, Process: b, Metrics: gatherers, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
 		StoreWarnings: a.registry.StoreWarnings, OwnerlessInstances: a.registry.OwnerlessInstances, ZoneTag: a.cfg.ZoneTag, ConsulAddr: a.consulAddr,
 		Picker: picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, Feed: n.feed,
 		History: historyBackend{a.locks.leases, a.locks.expected},

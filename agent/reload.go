@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -270,12 +269,6 @@ func (r *reloader) Settings() api.Settings {
 func (r *reloader) SettingsYAML() ([]byte, error) {
 	c, _ := r.effective()
 	return c.yaml()
-}
-
-// lastReload reports whether the last reload succeeded, and when the current settings
-// were read.
-func (r *reloader) lastReload() (ok bool, at time.Time) {
-	return !r.lastFailed.Load(), time.Unix(0, r.lastSuccess.Load())
 }
 
 // warnings says why the settings in effect differ from those that the last reload read.

@@ -1,4 +1,4 @@
-package agent
+package metrics
 
 import (
 	"errors"
@@ -10,16 +10,17 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// lockMetrics contains the lock metrics that do not come from the lock client's Stats.
-type lockMetrics struct {
+// Locks contains the lock metrics that do not come from the lock client's Stats.
+type Locks struct {
 	acquire *prometheus.HistogramVec
 	lost    *prometheus.CounterVec
 }
 
 var lostReasons = []string{"expired", "deleted", "taken", "forced", "unavailable"}
 
-func newLockMetrics() *lockMetrics {
-	m := &lockMetrics{
+// NewLocks returns counters that are all zero.
+func NewLocks() *Locks {
+	m := &Locks{
 		acquire: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "peer_lock_acquire_seconds",
 			Help:    "Time that HTTP clients waited for a lock, by result.",
@@ -39,13 +40,18 @@ func newLockMetrics() *lockMetrics {
 	return m
 }
 
-// observeAcquire counts one attempt to get a lock. result is one of leases.AcquireResults.
-func (m *lockMetrics) observeAcquire(result string, took time.Duration) {
+// Register adds m to r, and the history that client reads for the cluster with this label.
+func (m *Locks) Register(r *prometheus.Registry, client *lockclient.Client, cluster string) {
+	r.MustRegister(m.acquire, m.lost, historyCollector{client, cluster})
+}
+
+// ObserveAcquire counts one attempt to get a lock. result is one of leases.AcquireResults.
+func (m *Locks) ObserveAcquire(result string, took time.Duration) {
 	m.acquire.WithLabelValues(result).Observe(took.Seconds())
 }
 
-// countLoss counts lost locks.
-func (m *lockMetrics) countLoss(e lockclient.Event) {
+// CountLoss counts lost locks.
+func (m *Locks) CountLoss(e lockclient.Event) {
 	if e.Type == lockclient.LockLost {
 		m.lost.WithLabelValues(lostLabel(e.Err)).Inc()
 	}

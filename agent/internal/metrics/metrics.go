@@ -1,4 +1,7 @@
-package agent
+// Package metrics exports an agent's state to Prometheus. The number of time series is bounded: no label
+// contains a member's name, and only unhealthy services, stalled elections and the limited number of
+// summaries in the history have series of their own.
+package metrics
 
 import (
 	"runtime"
@@ -8,27 +11,49 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/access"
+	"github.com/peerhq/peer/agent/internal/catalog"
+	"github.com/peerhq/peer/agent/internal/dns"
 	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/status"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/lockclient"
 )
 
-// newMetrics returns a registry with all metrics of the agent. The number of time series is
-// bounded: no label contains a member's name, and only unhealthy services, stalled elections and the
-// limited number of summaries in the history have series of their own.
-func (mon *monitor) newMetrics() *prometheus.Registry {
+// A Sample is the state of an agent at one scrape.
+type Sample struct {
+	Status    api.Status
+	View      *cluster.View
+	Catalog   *catalog.State
+	ShardSets []api.ShardSet
+	Picks     *catalog.PickCounts
+	DNS       *dns.QueryCounts // nil without a DNS server
+	Limits    []access.LimitCount
+
+	ReloadOK   bool
+	ReloadedAt time.Time
+
+	Redis *RedisSample // nil without Redis
+}
+
+// A RedisSample is the state of an agent's lock client.
+type RedisSample struct {
+	lockclient.Stats
+	LoginRefused               bool
+	Redundant, RedundancyKnown bool
+}
+
+// NewRegistry returns the metrics of this process, and of the agent that sample describes.
+func NewRegistry(sample func() Sample) *prometheus.Registry {
 	r := prometheus.NewRegistry()
-	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector{mon})
-	if mon.locks.client != nil {
-		r.MustRegister(mon.locks.metrics.acquire, mon.locks.metrics.lost, historyCollector{mon.locks.client, mon.locks.cfg.Cluster})
-	}
+	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), collector(sample))
 	return r
 }
 
-// collector computes metrics from the agent's Status. Metrics that describe the whole
+// collector computes metrics from a Sample. Metrics that describe the whole
 // cluster have its name as a label, because one Prometheus may scrape several clusters.
-type collector struct{ *monitor }
+type collector func() Sample
 
 func desc(name, help string, labels ...string) *prometheus.Desc {
 	return prometheus.NewDesc("peer_"+name, help, labels, nil)
@@ -89,14 +114,15 @@ var (
 func (collector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect is called for each scrape.
-func (c collector) Collect(ch chan<- prometheus.Metric) {
+func (sample collector) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	count := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.CounterValue, v, labels...)
 	}
-	s := c.buildStatus(c.locks.readExpected())
+	in := sample()
+	s := in.Status
 	gauge(descBuild, 1, s.Node.Version, runtime.Version(), string(s.Node.Mode))
 	gauge(descMembers, float64(s.Cluster.Alive), s.Cluster.Label, string(cluster.Alive))
 	gauge(descMembers, float64(s.Cluster.Suspect), s.Cluster.Label, string(cluster.Suspect))
@@ -116,22 +142,21 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	count(descStallSeconds, float64(s.Cluster.StalledMS)/1000)
 	gauge(descUnseen, float64(len(s.Cluster.Unseen)), s.Cluster.Label)
 	gauge(descNotReturned, float64(len(subjectsWith(s, api.ConditionNotReturned))), s.Cluster.Label)
-	gauge(descReclaimed, float64(countFailedReclaimed(c.membership.cluster.View())), s.Cluster.Label)
+	gauge(descReclaimed, float64(countFailedReclaimed(in.View)), s.Cluster.Label)
 	gauge(descServices, float64(s.Services.Known), s.Cluster.Label)
 	gauge(descDown, float64(len(s.Services.Down)), s.Cluster.Label)
-	for _, service := range c.membership.catalog.State().Services {
+	for _, service := range in.Catalog.Services {
 		if ratio := service.CriticalRatio(); ratio > 0 {
 			gauge(descCritical, ratio, s.Cluster.Label, service.Name)
 		}
 	}
-	view := c.membership.resolver.View()
 	down := subjectsWith(s, api.ConditionDown)
 	for _, name := range down {
 		gauge(descServiceDown, 1, s.Cluster.Label, name)
 	}
 	gauge(descDownStalled, float64(len(s.Services.Down)-len(down)), s.Cluster.Label)
 	var shards, unowned, owned, conflicts int
-	for _, set := range c.elections.ShardSets(view) {
+	for _, set := range in.ShardSets {
 		shards += len(set.Shards)
 		unowned += len(set.Unowned)
 		conflicts += len(set.Conflicts)
@@ -154,32 +179,30 @@ func (c collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descOwned, float64(owned))
 	gauge(descConflicts, float64(conflicts), s.Cluster.Label)
 	gauge(descTable, float64(s.Cluster.TableEntries))
-	count(descPicks, float64(c.membership.catalog.PickCounts().OK.Load()), "ok")
-	count(descPicks, float64(c.membership.catalog.PickCounts().NoPeer.Load()), "none")
-	if d := c.dns.server.Load(); d != nil {
-		count(descDNS, float64(d.QueryCounts().OK.Load()), "ok")
-		count(descDNS, float64(d.QueryCounts().Empty.Load()), "none")
-		count(descDNS, float64(d.QueryCounts().Failed.Load()), "failed")
+	count(descPicks, float64(in.Picks.OK.Load()), "ok")
+	count(descPicks, float64(in.Picks.NoPeer.Load()), "none")
+	if in.DNS != nil {
+		count(descDNS, float64(in.DNS.OK.Load()), "ok")
+		count(descDNS, float64(in.DNS.Empty.Load()), "none")
+		count(descDNS, float64(in.DNS.Failed.Load()), "failed")
 	}
 	count(descLogLost, float64(s.Node.LogLinesDropped))
-	for _, limit := range c.limits.Counts() {
+	for _, limit := range in.Limits {
 		count(descLimit, float64(limit.Total), limit.Name)
 	}
 	gauge(descReady, oneIf(status.IsReady(s.Checks)))
-	reloaded, at := c.reloader.lastReload()
-	gauge(descReloadOK, oneIf(reloaded))
-	gauge(descReloadAt, float64(at.UnixMilli())/1000)
-	if c.locks.client == nil {
+	gauge(descReloadOK, oneIf(in.ReloadOK))
+	gauge(descReloadAt, float64(in.ReloadedAt.UnixMilli())/1000)
+	st := in.Redis
+	if st == nil {
 		return
 	}
-	st := c.locks.stats()
-	_, isRefused := c.locks.login.Refusal()
-	gauge(descRedis, oneIf(st.Up && !isRefused))
-	if !c.cfg.Redis.AllowTwoHolders {
+	gauge(descRedis, oneIf(st.Up && !st.LoginRefused))
+	if !s.Locks.Backend.AllowTwoHolders {
 		gauge(descPaused, oneIf(lockinfo.IsPause(st.LastError)))
 	}
-	if redundant, known := c.locks.redundancy(st); known {
-		gauge(descRedundant, oneIf(redundant))
+	if st.RedundancyKnown {
+		gauge(descRedundant, oneIf(st.Redundant))
 	}
 	gauge(descLatency, st.Latency.Seconds())
 	gauge(descHeld, float64(st.Held))
