@@ -371,7 +371,7 @@ func (c *Client) acceptGrant(ctx context.Context, r *request, g lease.Grant, sen
 	}
 	r.reportRetry(nil)
 	c.counters.acquired.Add(1)
-	c.events.send(Event{Type: LockAcquired, Name: r.name, Fence: g.Fence, Took: l.acquiredAt.Sub(r.began)})
+	c.events.send(Event{Type: LockAcquired, Name: r.name, Role: Role(r.holderMeta.Role), Fence: g.Fence, Took: l.acquiredAt.Sub(r.began)})
 	if lost != nil {
 		l.handleReportedLoss(lost)
 	}

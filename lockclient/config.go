@@ -241,7 +241,7 @@ func checkTTL(ttl time.Duration) error {
 
 // meta describes this process as the holder of a lock.
 func (c Config) meta() script.Meta {
-	return script.Meta{Node: c.Node, PID: c.PID, Command: c.Command, TTLMS: c.TTL.Milliseconds()}
+	return script.Meta{Node: c.Node, PID: c.PID, Command: c.Command, Role: string(RoleWork), TTLMS: c.TTL.Milliseconds()}
 }
 
 // A call without a deadline times out after the time to live, clamped to these bounds. With a

@@ -49,7 +49,8 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 	}
 	opts = append(slices.Clip(opts), OnRetry(retryState.reportRetry), func(r *request) {
 		r.lastRetryErr = retryState.lastRetryErr
-		r.holderMeta.Command = leaderPrefix + r.holderMeta.Command
+		r.holderMeta.Command = "leader: " + r.holderMeta.Command
+		r.holderMeta.Role = string(RoleFixedLeader)
 	})
 	for attempt := 0; ; attempt++ {
 		l, err := c.Acquire(ctx, name, opts...)
@@ -114,6 +115,3 @@ func (l *Lock) releaseAfterRun(ctx context.Context) error {
 	l.client.cfg.Logger.Warn("failed to release a lock, which will expire", "lock", l.req.name, "err", err)
 	return nil
 }
-
-// leaderPrefix marks the command of a holder that keeps its lock for good, so that `peer drain` does not wait for it.
-const leaderPrefix = "leader: "

@@ -162,7 +162,7 @@ type UnavailableError struct {
 // Error returns the address, the cause and the fix.
 func (e *UnavailableError) Error() string {
 	s := fmt.Sprintf("redis %s: %s: %v", e.Addr, e.Cause, e.Err)
-	if e.Cause == CauseOther { // the word "other" would not help the reader
+	if e.Cause == CauseOther || e.Cause == CauseNewPrimary { // "other" says nothing, and a restart pauses locks too
 		s = fmt.Sprintf("redis %s: %v", e.Addr, e.Err)
 	}
 	if e.Fix != "" {
@@ -222,6 +222,7 @@ type Holder struct {
 	Node    string
 	PID     int       // 0 if it is unknown
 	Command string    // program name, without arguments
+	Role    Role      // empty if it has stated none
 	Via     string    // proxy that took the lock, see Via; empty if there is none
 	Since   time.Time // when it was granted, by Redis's clock
 	HostPID int       // process ID outside its container, displayed instead of PID; 0 if unknown or the same
@@ -248,7 +249,7 @@ func (h Holder) String() string {
 }
 
 func holderOf(v script.Value) Holder {
-	return Holder{Node: v.Node, PID: v.PID, HostPID: v.HostPID, Command: v.Command, Via: v.Via, Since: v.Since, Finished: v.Released()}
+	return Holder{Node: v.Node, PID: v.PID, HostPID: v.HostPID, Command: v.Command, Role: Role(v.Role), Via: v.Via, Since: v.Since, Finished: v.Released()}
 }
 
 // decodeHolder returns the holder that is named in the stored value of a lock, or the zero Holder

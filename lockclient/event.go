@@ -21,6 +21,7 @@ const (
 type Event struct {
 	Type  EventType
 	Name  string // name of the lock; empty for redis_up and redis_down
+	Role  Role
 	Fence uint64
 	At    time.Time
 	// Took is the time that the acquisition took for lock_acquired, and otherwise the time for

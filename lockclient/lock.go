@@ -287,7 +287,7 @@ func (l *Lock) releaseNow(ctx context.Context, o private.LockOptions) error {
 
 // event returns an event about the end of l. reason may be nil.
 func (l *Lock) event(t EventType, reason error) Event {
-	e := Event{Type: t, Name: l.req.name, Fence: l.fence, Took: time.Since(l.acquiredAt)}
+	e := Event{Type: t, Name: l.req.name, Role: Role(l.req.holderMeta.Role), Fence: l.fence, Took: time.Since(l.acquiredAt)}
 	if reason != nil {
 		e.Reason = reason.Error()
 		e.Err = reason

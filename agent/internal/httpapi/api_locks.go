@@ -239,6 +239,7 @@ func readLockRequest(r *request) (req api.LockRequest, err error) {
 	err = r.decodeBody(&req)
 	req.Command = cmp.Or(req.Command, userAgentProduct(r.UserAgent()))
 	req.Process = r.conn().TranslatePID(req.PID)
+	req.Role = api.Role(r.Header.Get(api.RoleHeader))
 	return req, err
 }
 

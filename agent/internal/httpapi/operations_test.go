@@ -135,7 +135,8 @@ var operations = map[string]operation{
 	"GET /v1/locks/{name}": {id: "lock", summary: "One lock", answer: api.Lock{}, fails: lockErrorKinds(api.KindNoLock)},
 	"POST /v1/locks/{name}": {
 		id: "acquireLock", summary: "Acquire a lock with a lease that the client must renew",
-		more: "The client holds the lock until the lease expires. To keep the lock, call …/renew before then.",
+		more: "The client holds the lock until the lease expires. To keep the lock, call …/renew before then. " +
+			"The request header `Peer-Role` says what the hold is for; send `fixed_leader` if a drain must not wait for it.",
 		body: api.LockRequest{}, answer: api.Lease{},
 		fails: lockErrorKinds(api.KindLockHeld, api.KindSlotsDiffer, api.KindTooManyLeases, api.KindTooManyStreams, api.KindStopping),
 	},

@@ -31,7 +31,8 @@ func (t *Table) waitForGrant(ctx context.Context, u access.User, name string, q 
 		if !q.streamed {
 			return
 		}
-		if err := emit(api.HoldEvent{Type: api.HoldWaiting, Reason: text.OneLine(why)}); err != nil {
+		reason, problem := delayOf(why)
+		if err := emit(api.HoldEvent{Type: api.HoldWaiting, Reason: reason, Problem: problem}); err != nil {
 			cancel(err)
 		}
 	}
@@ -54,6 +55,14 @@ func (t *Table) waitForGrant(ctx context.Context, u access.User, name string, q 
 			return grant{}, context.Cause(waitCtx)
 		}
 	}
+}
+
+// delayOf returns the fields of a waiting event for why, the error that delays a lock. It may be nil.
+func delayOf(why error) (reason string, problem *api.Problem) {
+	if u, ok := lockinfo.UnavailableOf(why); ok {
+		problem, _ = errors.AsType[*api.Problem](redisProblem(u))
+	}
+	return text.OneLine(why), problem
 }
 
 // requestGrant makes one attempt for waitForGrant. Each attempt has a lease id of its own, because

@@ -175,7 +175,7 @@ func (t *Table) waitWithEvents(
 		mu.Lock()
 		defer mu.Unlock()
 		status.Type = api.HoldWaiting
-		status.Reason = text.OneLine(err)
+		status.Reason, status.Problem = delayOf(err)
 		emitStatus()
 	}))
 	defer repeat.Stop()

@@ -479,7 +479,7 @@ func (t *Table) getLock(ctx context.Context, u access.User, name string, q lockR
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(t.stopped, func() { cancel(errStopping) })()
-	opts = append(opts, lockclient.WithTTL(q.ttl), lockclient.WithCommand(q.command),
+	opts = append(opts, lockclient.WithTTL(q.ttl), lockclient.WithCommand(q.command), lockclient.WithRole(q.role),
 		lockclient.WithPID(t.holderPID(ctx, q)), lockclient.Via(string(api.ViaAgent)))
 	if q.hostPID != q.pid {
 		opts = append(opts, lockclient.WithHostPID(q.hostPID))

@@ -25,7 +25,7 @@ func (t *Table) Locks(ctx context.Context, after string, limit int) (api.Locks, 
 	}
 	out.Next = next
 	for _, info := range infos {
-		if !lockinfo.IsAuxiliary(info.Name) {
+		if lockinfo.IsListed(info) {
 			out.Locks = append(out.Locks, lockinfo.APILock(info))
 		}
 	}

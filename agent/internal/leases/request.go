@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -20,12 +21,15 @@ const (
 	waitForever time.Duration = -1
 )
 
+var roles = []api.Role{api.RoleWork, api.RoleJob, api.RoleLeader, api.RoleShard, api.RoleFixedLeader, api.RoleRecord}
+
 // lockRequest is a validated api.LockRequest.
 type lockRequest struct {
 	ttl     time.Duration
 	wait    time.Duration // 0 means no waiting, waitForever means no limit
 	waited  time.Duration // the part of the client's wait that had passed before this attempt
 	command string
+	role    lockclient.Role
 	pid     int                 // the pid that the client sent, or 0
 	hostPID int                 // pid in the agent's namespace, or 0; its exit releases a lease, but not a hold
 	atLeast time.Duration       // the minimum time that the lock stays taken
@@ -41,6 +45,10 @@ func parseLockRequest(r api.LockRequest, wait time.Duration) (lockRequest, error
 	q := lockRequest{ttl: lockclient.DefaultTTL, wait: wait, command: cmp.Or(sanitizeCommand(r.Command), "http"), pid: r.PID, hostPID: r.Process}
 	q.resumable = r.Resumable
 	q.claim = r.Claim
+	q.role = lockclient.Role(r.Role)
+	if r.Role != "" && !slices.Contains(roles, r.Role) {
+		return q, badLockRequest(fmt.Sprintf("leave it out, or use one of %v", roles), "the header %s has an unknown role", api.RoleHeader)
+	}
 	if r.TTLMS != nil {
 		low := lockclient.MinTTL.Milliseconds()
 		high := lockclient.MaxTTL.Milliseconds()

@@ -41,7 +41,7 @@ func withNode(opts []lockclient.Option, node string) []lockclient.Option {
 
 // Acquire waits for the lock name. node is the member name to show as its holder, or empty.
 func (r *Redis) Acquire(ctx context.Context, name, node string) (Lock, error) {
-	lock, err := r.client.Acquire(ctx, name, withNode(r.opts, node)...)
+	lock, err := r.client.Acquire(ctx, name, append(withNode(r.opts, node), lockclient.WithRole(lockclient.RoleShard))...)
 	if err != nil {
 		return nil, err
 	}

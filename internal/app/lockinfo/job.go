@@ -1,10 +1,11 @@
 package lockinfo
 
 import (
-	"strings"
+	"cmp"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/lockclient"
 )
 
 // The defaults of `peer job`. They let a job start, and keep running, across a Redis outage of two
@@ -19,8 +20,17 @@ func JobRecord(name, key string) string { return name + jobRecordInfix + key }
 
 const jobRecordInfix = "/.run/"
 
-// IsAuxiliary reports whether peer holds the lock name only to keep track of an election or a job. Lists,
+// IsAuxiliary reports whether peer holds the lock name, in this role, only for its own bookkeeping. Lists,
 // counts and events leave such locks out.
-func IsAuxiliary(name string) bool {
-	return api.IsElectionLock(name) || strings.Contains(name, jobRecordInfix)
+func IsAuxiliary(name string, role lockclient.Role) bool {
+	return api.IsElectionLock(name) || cmp.Or(api.Role(role), GuessRole(name, "")) == api.RoleRecord
+}
+
+// IsListed reports whether lists show the lock.
+func IsListed(info lockclient.Info) bool {
+	var role lockclient.Role
+	if info.Holder != nil {
+		role = info.Holder.Role
+	}
+	return !IsAuxiliary(info.Name, role)
 }

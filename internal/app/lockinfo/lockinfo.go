@@ -51,7 +51,7 @@ func APILock(info lockclient.Info) api.Lock {
 		out.Holder = APIHolder(*info.Holder)
 	}
 	for _, w := range info.Waiters {
-		out.Waiters = append(out.Waiters, api.LockWaiter{Node: w.Node, PID: w.PID, Position: w.Position})
+		out.Waiters = append(out.Waiters, api.LockWaiter{Node: w.Node, PID: w.PID, Command: w.Command, Role: api.Role(w.Role), Position: w.Position})
 	}
 	return out
 }
@@ -61,7 +61,10 @@ func APIHolder(h lockclient.Holder) *api.LockHolder {
 	if h.Node == "" {
 		return nil
 	}
-	out := &api.LockHolder{Node: h.Node, PID: h.PID, HostPID: h.HostPID, Command: h.Command, Via: cmp.Or(api.Via(h.Via), api.ViaRedis), Finished: h.Finished}
+	out := &api.LockHolder{
+		Node: h.Node, PID: h.PID, HostPID: h.HostPID, Command: h.Command, Role: api.Role(h.Role),
+		Via: cmp.Or(api.Via(h.Via), api.ViaRedis), Finished: h.Finished,
+	}
 	if !h.Since.IsZero() {
 		t := h.Since.UTC()
 		out.Since = &t

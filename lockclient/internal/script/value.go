@@ -13,6 +13,7 @@ type Meta struct {
 	PID     int    `json:"pid"`
 	HostPID int    `json:"host_pid,omitempty"`
 	Command string `json:"cmd,omitempty"`
+	Role    string `json:"role,omitempty"`
 	TTLMS   int64  `json:"ttl_ms"`
 	Shared  bool   `json:"shared,omitempty"`
 	Via     string `json:"via,omitempty"`

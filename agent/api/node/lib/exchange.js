@@ -81,9 +81,10 @@ async function exchange(pool, endpoint, request, { deadline, connectDeadline, bo
  * Mocking libraries replace http.request and modify a URL that is passed to it, so these are plain values.
  * @param {Endpoint} endpoint @param {Request} request @param {string} [token] @returns {RequestOptions}
  */
-function requestOptions({ url, socketPath }, { method, path }, token) {
+function requestOptions({ url, socketPath }, { method, path, role }, token) {
   /** @type {Record<string, string>} */
   const headers = { "content-type": "application/json" };
+  if (role) headers["peer-role"] = role;
   if (token) headers.authorization = `Bearer ${Buffer.from(token).toString("latin1")}`; // sent as UTF-8
   return {
     protocol: url.protocol,

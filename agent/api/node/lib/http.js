@@ -11,6 +11,7 @@ const MAX_NAME = 512; // bytes; for a much longer name the agent hangs up, which
  * @property {string} method
  * @property {string} path
  * @property {object} [body]
+ * @property {string} [role] what a requested lock is for
  * @property {string} [acceptedError] the type of a problem that counts as a success
  *
  * @typedef {object} Response

@@ -18,6 +18,8 @@ class Waiter {
   #wait;
   #explicitWait;
   #fields;
+  /** @type {string | undefined} */
+  #role;
   // If a request takes this much longer than its wait, the lock may be free only because the run of
   // this period is over.
   #tooLate;
@@ -53,6 +55,7 @@ class Waiter {
   /** @returns {this} with its holder marked as a leader, for which a drain does not wait */
   asLeader() {
     this.#fields.command = `leader: ${this.#fields.command}`;
+    this.#role = "fixed_leader";
     return this;
   }
 
@@ -115,7 +118,7 @@ class Waiter {
   /** @param {number} end @returns {Promise<Lease>} */
   async #attempt(end) {
     const wait = Math.ceil(Math.max(end - now(), 0));
-    const request = { method: "POST", path: this.#path, body: { wait_ms: wait, ...this.#fields } };
+    const request = { method: "POST", path: this.#path, role: this.#role, body: { wait_ms: wait, ...this.#fields } };
     const deadline = now() + wait + this.#transport.timeout;
     const grant = await this.#transport.request(request, { deadline, signal: this.signal, lateSuccess: true });
     const lease = new Lease(this.#transport, this.name, this.#fields.at_least_ms, grant);

@@ -22,6 +22,7 @@ class Request(NamedTuple):
     path: str
     body: dict[str, Any] | None = None
     accepted_error: str | None = None  # the type of a problem that counts as a success
+    role: str | None = None  # what a requested lock is for
 
     def encode(self, to: Endpoint, token: str | None) -> bytes:
         body = b"" if self.body is None else json.dumps(self.body).encode()
@@ -30,6 +31,8 @@ class Request(NamedTuple):
             f"Host: {'localhost' if to.path else join_host_port(to.host, to.port)}\r\n"
             f"Content-Type: application/json\r\nContent-Length: {len(body)}\r\n"
         )
+        if self.role:
+            head += f"Peer-Role: {self.role}\r\n"
         if token:
             head += f"Authorization: Bearer {token}\r\n"
         return f"{head}\r\n".encode() + body

@@ -49,10 +49,12 @@ class Waiter:
         self._options = given(ttl_ms=milliseconds(ttl), slots=slots, shared=shared, at_least_ms=self._at_least_ms)
         self._stopped = stopped
         self._command_prefix = ""
+        self._role: str | None = None
 
     def as_leader(self) -> "Waiter":
         """Marks the holder as a leader, for which a drain does not wait."""
         self._command_prefix = "leader: "
+        self._role = "fixed_leader"
         return self
 
     async def acquire(self) -> Lease:
@@ -110,7 +112,7 @@ class Waiter:
         command = self._command_prefix + os.path.basename(sys.argv[0])
         body = dict(**self._options, pid=os.getpid(), command=command, resumable=True, wait_ms=math.ceil(wait * 1000))
         deadline = sent + wait + self._transport.timeout
-        request = Request("POST", self._path, body)
+        request = Request("POST", self._path, body, role=self._role)
         grant = await self._transport.request(request, deadline, undo=self._undo, stopped=self._stopped)
         lease = Lease(self._transport, self.name, self._at_least_ms, sent, grant)
         try:

@@ -188,7 +188,7 @@ func locksFromRedis(inv *invocation, client *lockclient.Client) ([]byte, error) 
 	}
 	all := api.Locks{Schema: api.SchemaLocks, Locks: []api.Lock{}}
 	for _, info := range infos {
-		if !lockinfo.IsAuxiliary(info.Name) {
+		if lockinfo.IsListed(info) {
 			all.Locks = append(all.Locks, lockinfo.APILock(info))
 		}
 	}
