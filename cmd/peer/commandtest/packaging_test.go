@@ -59,6 +59,21 @@ func TestAgentSystemdUnitIsValid(t *testing.T) {
 	}
 }
 
+// Holders need their way to Redis until they have finished, just as the switch of the primary does.
+func TestUnitsStopBeforeTunnelsAndTheResolver(t *testing.T) {
+	for _, file := range []string{"peer.service", "redis-switch.conf"} {
+		unit, err := os.ReadFile("../packaging/systemd/" + file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, other := range []string{"nss-lookup.target", "tailscaled.service", "wg-quick@wg0.service"} {
+			if !regexp.MustCompile(`(?m)^After=.*` + regexp.QuoteMeta(other)).Match(unit) {
+				t.Errorf("%s lacks After=%s", file, other)
+			}
+		}
+	}
+}
+
 // The candidate's unit has a valid command line, and keeps running when the agent's unit stops.
 func TestElectSystemdUnitIsValid(t *testing.T) {
 	const file = "../packaging/systemd/peer-elect@.service"
