@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
@@ -38,6 +40,10 @@ func startRedisGuard(s redisconn.Settings) (dismiss func(), err error) {
 	if err != nil {
 		return nil, err
 	}
+	ready, err := cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
@@ -46,7 +52,10 @@ func startRedisGuard(s redisconn.Settings) (dismiss func(), err error) {
 		_ = cmd.Wait()         // its status is that of the kill
 	}
 	orders := redisGuardOrders{URL: s.URL, Username: s.Username, ServerName: s.ServerName, Paths: s.Files.Paths, Contents: s.Files.Contents()}
-	if err := json.NewEncoder(pipe).Encode(orders); err != nil {
+	if _, err = ready.Read(make([]byte, 1)); err == nil { // until then, SIGTERM would end the guard
+		err = json.NewEncoder(pipe).Encode(orders)
+	}
+	if err != nil {
 		dismiss()
 		return nil, err
 	}
@@ -64,8 +73,9 @@ func redisGuardMain() int {
 
 func recoverKilledSwitch() error {
 	began := time.Now()
-	ctx, stop := redisAdminContext(context.Background())
-	defer stop()
+	// systemd sends SIGTERM to all processes of a unit that it stops, or whose main process has died.
+	signal.Ignore(os.Interrupt, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGPIPE)
+	fmt.Println()                      // tells the switch that it may pause the writes
 	input, err := io.ReadAll(os.Stdin) // the pipe closes when the switch dies
 	if err != nil || len(input) == 0 { // without orders, the switch has changed nothing
 		return err
@@ -89,6 +99,6 @@ func recoverKilledSwitch() error {
 	if err != nil {
 		return err
 	}
-	_, err = admin.Recover(ctx, began)
+	_, err = admin.Recover(context.Background(), began)
 	return err
 }

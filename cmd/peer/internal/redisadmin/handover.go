@@ -69,16 +69,24 @@ func (a *Admin) handOver(ctx context.Context, primary node, sentinels []node) (w
 		return nil, err
 	}
 
+	if h.cfg.StartGuard != nil {
+		if dismiss, err := h.cfg.StartGuard(); err != nil {
+			warnings = append(warnings, fmt.Sprintf("failed to start a guard (%v), so a switch that is killed must be run again", err))
+		} else {
+			defer dismiss()
+		}
+	}
 	var term *transfer
 	var termErr error
 	if a.want.servers > 0 {
 		term, termErr = a.startTransfer(ctx, h.primary, h.responsiveReplicas())
 	}
-	if ctx.Err() != nil {
+	if ctx.Err() != nil { // the same signal may have ended the guard while it started
 		return nil, context.Cause(ctx)
 	}
 	// Stopping halfway would leave every application's writes paused.
-	addr, warnings, err := h.replacePrimary(context.WithoutCancel(ctx))
+	addr, laterWarnings, err := h.replacePrimary(context.WithoutCancel(ctx))
+	warnings = append(warnings, laterWarnings...)
 	if err != nil {
 		return warnings, err
 	}
@@ -93,13 +101,6 @@ func (a *Admin) handOver(ctx context.Context, primary node, sentinels []node) (w
 
 // replacePrimary returns the address of the new primary, once the old one follows it.
 func (h *handover) replacePrimary(ctx context.Context) (addr string, warnings []string, err error) {
-	if h.cfg.StartGuard != nil {
-		if dismiss, err := h.cfg.StartGuard(); err != nil {
-			warnings = append(warnings, fmt.Sprintf("failed to start a guard (%v), so a switch that is killed must be run again", err))
-		} else {
-			defer dismiss()
-		}
-	}
 	h.cfg.OnWait("writes are paused while " + h.sentinel.label + " promotes a replica")
 	if err := addSafeguards(ctx, h.server); err != nil {
 		warnings = append(warnings, fmt.Sprintf("%s cannot use %s (%v), so a switch that is killed can lose writes", h.primary.label, minReplicas, err))

@@ -4,7 +4,11 @@ import (
 	"bufio"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/peerhq/peer/internal/testkit/slow"
@@ -13,6 +17,45 @@ import (
 
 func TestKilledSwitchLeavesNoSettingBehind(t *testing.T) {
 	slow.Test(t)
+	type step struct {
+		toGuard bool
+		signal  syscall.Signal
+	}
+	for name, steps := range map[string][]step{
+		"the switch dies and systemd stops the rest": {{false, syscall.SIGKILL}, {true, syscall.SIGTERM}},
+		"systemd stops both and the switch dies":     {{false, syscall.SIGTERM}, {true, syscall.SIGTERM}, {false, syscall.SIGKILL}},
+		"the guard dies and the switch is stopped":   {{true, syscall.SIGKILL}, {false, syscall.SIGTERM}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			interruptSwitch(t, func(main, guard *os.Process) {
+				for _, s := range steps {
+					target := main
+					if s.toGuard {
+						target = guard
+					}
+					_ = target.Signal(s.signal)
+				}
+			})
+		})
+	}
+}
+
+func onlyChildOf(t *testing.T, pid int) *os.Process {
+	t.Helper()
+	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid))
+	for _, list := range lists {
+		text, _ := os.ReadFile(list)
+		if child, err := strconv.Atoi(strings.TrimSpace(string(text))); err == nil {
+			p, _ := os.FindProcess(child)
+			return p
+		}
+	}
+	t.Fatal("the switch has no guard")
+	return nil
+}
+
+// interruptSwitch calls interrupt while writes are paused, and checks that the switch leaves nothing behind.
+func interruptSwitch(t *testing.T, interrupt func(main, guard *os.Process)) {
 	c := startCluster(t)
 	c.wantHealthy()
 	cmd := c.a.Peer("redis", "switch")
@@ -25,9 +68,10 @@ func TestKilledSwitchLeavesNoSettingBehind(t *testing.T) {
 	}
 	for lines := bufio.NewScanner(stderr); lines.Scan() && !strings.Contains(lines.Text(), "writes are paused"); {
 	}
+	guard := onlyChildOf(t, cmd.Process.Pid)
 	// Sentinel needs more than a second from here until it names the successor.
 	c.await("a replica is promoted", func() bool { return isPrimary(c.b) || isPrimary(c.c) })
-	_ = cmd.Process.Kill()
+	interrupt(cmd.Process, guard)
 	rest, _ := io.ReadAll(stderr) // until the guard has ended too
 	_ = cmd.Wait()
 
