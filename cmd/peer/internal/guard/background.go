@@ -52,14 +52,46 @@ func (s *supervisor) nameUnfinished() string {
 	if !subreaper && s.groupsAreRunning() {
 		return "its process group"
 	}
-	tree, ok := listedDescendants()
-	if !ok {
-		tree = descendants(0)
+	return nameProcesses(s.unfinished())
+}
+
+// currentDescendants scans /proc only if the kernel does not list the descendants.
+func currentDescendants() []process {
+	if tree, ok := listedDescendants(); ok {
+		return tree
 	}
-	return nameProcesses(slices.DeleteFunc(tree, func(p process) bool {
+	return descendants(0)
+}
+
+func (s *supervisor) unfinished() []process {
+	return slices.DeleteFunc(currentDescendants(), func(p process) bool {
 		isDaemon := !s.ownsGroup(p.group) && !s.sessions.endsWithCommand(p.session)
 		return isDaemon || p.dying
-	}))
+	})
+}
+
+// loginCaches maps each program that only saves a later login to the argument that shows this use. Such
+// a program stays in the command's session for minutes, and so looks like work.
+var loginCaches = map[string]string{
+	"git":                          "credential-cache--daemon",
+	"git-credential-cache--daemon": "",   // the same before git 2.29
+	"ssh":                          "-W", // the hop through a bastion, which ControlPersist keeps open
+}
+
+func isLoginCache(args []string) bool {
+	sign, isListed := loginCaches[filepath.Base(args[0])]
+	return isListed && (sign == "" || slices.Contains(args, sign))
+}
+
+// stopLoginCaches sends TERM to the login caches once no work is left that may need them.
+func (s *supervisor) stopLoginCaches() {
+	left := s.unfinished()
+	if slices.ContainsFunc(left, func(p process) bool { return !isLoginCache(argumentsOf(p.pid)) }) {
+		return
+	}
+	for _, p := range left {
+		_ = syscall.Kill(p.pid, syscall.SIGTERM)
+	}
 }
 
 // cleanUp stops what the command has left.

@@ -482,6 +482,9 @@ func (s *supervisor) checkDeadlines() {
 	if s.awaitsBackground() && now >= s.backgroundUntil {
 		s.cleanUp()
 	}
+	if s.awaitsBackground() {
+		s.searchUntilDeadline(s.stopLoginCaches)
+	}
 	if (s.isStopping() || s.cleaningUp) && now >= min(s.killAt, s.deadline) {
 		if s.isStopping() && s.sparesDaemons() { // after KILL, a cleanup under su -c would look like a daemon
 			s.searchUntilDeadline(func() { s.sessions.cleanupTimedOut(descendants(0)) })

@@ -64,12 +64,11 @@ func ignoresAny(pid int, sigs ...syscall.Signal) bool {
 	return slices.ContainsFunc(sigs, func(sig syscall.Signal) bool { return ignored&(1<<(sig-1)) != 0 })
 }
 
-// programOf returns the first argument of a process, or "". For a script, that is its interpreter. Unlike
-// /proc/PID/exe, it can be read after the process has switched users.
-func programOf(pid int) string {
+// argumentsOf returns the arguments of a process. The first is "" if they are unknown, and the interpreter for a
+// script. Unlike /proc/PID/exe, they can be read after the process has switched users.
+func argumentsOf(pid int) []string {
 	args, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/cmdline")
-	first, _, _ := bytes.Cut(args, []byte{0})
-	return string(first)
+	return strings.Split(string(args), "\x00")
 }
 
 // peekChildren asks waitid about the selected children, without waiting for them or reaping them.

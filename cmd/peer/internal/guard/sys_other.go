@@ -33,7 +33,7 @@ func nameProcess(string) {}
 
 func ignoresAny(int, ...syscall.Signal) bool { return false } // cannot be detected without /proc
 
-func programOf(int) string { return "" } // cannot be detected without /proc
+func argumentsOf(int) []string { return []string{""} } // cannot be detected without /proc
 
 func becomeSubreaper() error { return nil }
 

@@ -66,10 +66,22 @@ func (s *supervisor) mainSignalFor(o order) syscall.Signal {
 	switch {
 	case s.commandExited:
 		return 0
-	case o.Signal == 0 && o.MainFirst && !mayBeShell(programOf(s.pid)):
+	case o.Signal == 0 && o.MainFirst && !leadsToShell(s.pid):
 		return syscall.SIGTERM
 	}
 	return syscall.Signal(o.Signal)
+}
+
+// relays are programs that pass TERM on to their children only, and then wait for them.
+var relays = []string{"make", "gmake", "sudo"}
+
+// leadsToShell reports whether a TERM for the process pid may end up at a shell.
+func leadsToShell(pid int) bool {
+	program := argumentsOf(pid)[0]
+	if !slices.Contains(relays, filepath.Base(program)) {
+		return mayBeShell(program)
+	}
+	return slices.ContainsFunc(currentDescendants(), func(p process) bool { return p.parent == pid && !p.dying && leadsToShell(p.pid) })
 }
 
 var shells = []string{"sh", "ash", "bash", "rbash", "busybox", "csh", "dash", "fish", "ksh", "mksh", "oksh", "tcsh", "yash", "zsh"}

@@ -232,6 +232,31 @@ func TestPlannedStopSignalsOnlyTheMainProcessUnlessItIsAShell(t *testing.T) {
 	}
 }
 
+// A shell named after the relay stands in for it, and exits at TERM.
+func TestPlannedStopLooksThroughMakeAndSudo(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		relay, child   string
+		wantMainSignal syscall.Signal
+	}{{"make", "sh", 0}, {"sudo", "sh", 0}, {"make", "worker", syscall.SIGTERM}, {"supervisor", "sh", syscall.SIGTERM}} {
+		dir := t.TempDir()
+		script := `ln -s /bin/sh $D/$CHILD; mkfifo $D/idle; $D/$CHILD -c 'echo >$D/ready; read line <$D/idle' & wait`
+		g, err := run(t, script, func(cfg *guard.Config) {
+			cfg.Args[0] = c.relay
+			cfg.Env = append(cfg.Env, "D="+dir, "CHILD="+c.child)
+			cfg.All = true
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		await(t, dir+"/ready", "\n")
+		g.StopAsPlanned(guard.PlannedStop{MainFirst: true})
+		if r := result(t, g); r.MainSignal != c.wantMainSignal {
+			t.Errorf("%s runs %s: the signal for the main process alone = %d, want %d", c.relay, c.child, r.MainSignal, c.wantMainSignal)
+		}
+	}
+}
+
 // The main process neither exits nor stops its children. A second request limits a stop that had no limit.
 func TestChildrenOfAStubbornMainProcessGetTERMBeforeKILL(t *testing.T) {
 	slow.Test(t)
