@@ -26,12 +26,14 @@ import (
 )
 
 // A scriptedAgent sends these lines in response to a hold request. lineExit closes the connection
-// instead.
+// instead, and linePause delays the next line by five seconds.
 const (
 	lineWaiting  = `{"type":"waiting","position":3}`
 	lineAcquired = `{"type":"acquired","fence":7,"lease":"l","ttl_ms":15000,"expires_in_ms":15000}`
 	lineLost     = `{"type":"lost","reason":"released by force"}`
+	lineFailed   = `{"type":"failed","problem":{"status":502,"detail":"no replica"}}`
 	lineExit     = ""
+	linePause    = "pause"
 )
 
 // A scriptedAgent responds to each hold request with its next script, and hangs on most other
@@ -72,6 +74,10 @@ func (a *scriptedAgent) serve(conn net.Conn) {
 		for _, line := range a.scripts[a.holds.Add(1)-1] {
 			if line == lineExit {
 				return
+			}
+			if line == linePause {
+				time.Sleep(5 * time.Second)
+				continue
 			}
 			fmt.Fprintln(conn, line)
 			time.Sleep(time.Millisecond)
@@ -167,6 +173,36 @@ func TestAcquireThroughTheAgentHandlesQueuesAndHangs(t *testing.T) {
 			})
 		})
 	}
+}
+
+// On a new Redis that lacks a replica, the agent needs five seconds to find that out.
+func TestLiveAgentGetsTimeToNameTheCause(t *testing.T) {
+	withAgent(t, [][]string{{linePause, lineFailed}}, func(t *testing.T, locks Locker, agent *scriptedAgent) {
+		agent.isLive = true
+		_, err := locks.Acquire(t.Context(), Request{Name: "demo"}, new(waitLog))
+		if err == nil || !strings.Contains(err.Error(), "no replica") {
+			t.Errorf("Acquire = %v, want the agent's error about the replica", err)
+		}
+	})
+}
+
+// A stallingLog stands for a busy host: it keeps a request that has its grant from returning until after its timeout.
+type stallingLog struct{ waitLog }
+
+func (*stallingLog) AgentEnded(string, error) { time.Sleep(7 * time.Second) }
+
+func TestTimeoutDoesNotEndTheConnectionOfAGrant(t *testing.T) {
+	withAgent(t, [][]string{{linePause, linePause, lineAcquired}}, func(t *testing.T, locks Locker, agent *scriptedAgent) {
+		held, err := locks.Acquire(t.Context(), Request{Name: "demo", Wait: 10 * time.Second}, new(stallingLog))
+		if err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if held.Err() != nil || agent.openHolds.Load() != 1 {
+			t.Errorf("the lock has the error %v and %d connections, want none and 1", held.Err(), agent.openHolds.Load())
+		}
+		_ = locks.Release(held)
+	})
 }
 
 // If a release gets no response, the connection is shut down. Closing it would not free the lock,

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/testkit/memnet"
 	"github.com/peerhq/peer/internal/testkit/testenv"
@@ -118,6 +119,18 @@ func TestLeaseStaysOnTheNetworkOnWhichItWasAccepted(t *testing.T) {
 			if _, err := dialer.dial(t.Context(), network, "agent"); (err == nil) != (network == accepted) {
 				t.Errorf("after the request was accepted by %s, a dial by %s = %v", accepted, network, err)
 			}
+		}
+	}
+}
+
+func TestCommandThatHasUsedASocketNeverDialsTheDefaultPort(t *testing.T) {
+	dial := stayOffPort(func(context.Context, string, string) (net.Conn, error) { return nil, nil })
+	for i, step := range []struct {
+		network, addr string
+		want          error
+	}{{"tcp", api.DefaultAddr, nil}, {"unix", "peer.sock", nil}, {"tcp", api.DefaultAddr, errSocketGone}, {"unix", "peer.sock", nil}} {
+		if _, err := dial(t.Context(), step.network, step.addr); !errors.Is(err, step.want) {
+			t.Errorf("dial %d, of %s = %v, want %v", i+1, step.addr, err, step.want)
 		}
 	}
 }
