@@ -1,13 +1,18 @@
 package cli
 
 import (
+	"context"
+	"encoding/json"
+	"fmt"
 	"net/http"
-	"time"
+	"syscall"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
+	"github.com/peerhq/peer/cmd/peer/internal/drain"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/cmd/peer/internal/redisadmin"
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/hint"
 )
@@ -71,16 +76,57 @@ func runDrain(inv *invocation) error {
 	if err := checkDrainArguments(inv); err != nil {
 		return err
 	}
-	request := api.DrainRequest{Draining: true, Reason: inv.Flag("reason")}
-	switch {
-	case inv.Bool("for-reboot") && inv.IsSet("service"):
+	if inv.Bool("for-reboot") && inv.IsSet("service") {
 		return exit.Usagef("--for-reboot drains the whole host, so leave out --service")
-	case inv.Bool("for-reboot"):
-		return drainForReboot(inv)
-	case inv.Bool("until-stopped"):
-		return newDrainWaiter(inv).drainUntilStopped(request)
 	}
-	return newDrainWaiter(inv).drainAndSleep(request)
+	if _, err := inv.outputFormat(); err != nil {
+		return err
+	}
+	client, err := inv.locator.Client()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	waiter := drain.New(drain.Config{
+		Service: inv.Flag("service"), Reason: inv.Flag("reason"), Wait: inv.Duration("wait"), HasLimit: inv.IsSet("wait"),
+		Under: inv.Environ.Get("PEER_LOCK_NAME"), Agent: client, Out: inv.Printer,
+		ListLocks: func(ctx context.Context) ([]api.Lock, error) { return listLocks(inv.withContext(ctx)) },
+		Set: func(ctx context.Context, r api.DrainRequest) (api.Drain, error) {
+			return setDrain(inv.withContext(ctx), r)
+		},
+	})
+	switch {
+	case inv.Bool("for-reboot"):
+		ctx, stop := signalContext(inv, syscall.SIGHUP)
+		defer stop()
+		return waiter.ForReboot(ctx, func() (redisadmin.Config, error) {
+			cfg, warnings, err := redisAdminConfig(inv)
+			inv.Warn(warnings)
+			return cfg, err
+		})
+	case inv.Bool("until-stopped"):
+		return waiter.UntilStopped(inv)
+	}
+	return waiter.AndSleep(inv)
+}
+
+// withContext returns a copy of inv that ends with ctx.
+func (inv *invocation) withContext(ctx context.Context) *invocation {
+	call := *inv.Call
+	call.Context = ctx
+	return &invocation{&call, inv.locator}
+}
+
+func listLocks(inv *invocation) ([]api.Lock, error) {
+	body, err := readLocks(inv)
+	if err != nil {
+		return nil, err
+	}
+	var locks api.Locks
+	if err := json.Unmarshal(body, &locks); err != nil {
+		return nil, fmt.Errorf("read the agent's response: %w", err)
+	}
+	return locks.Locks, nil
 }
 
 func checkDrainArguments(inv *invocation) error {
@@ -91,16 +137,6 @@ func checkDrainArguments(inv *invocation) error {
 		return exit.Usagef("the name of the service is empty")
 	}
 	return nil
-}
-
-// sleepForWaitFlag sleeps for the duration of --wait.
-func sleepForWaitFlag(inv *invocation) error {
-	select {
-	case <-time.After(inv.Duration("wait")):
-		return nil
-	case <-inv.Done():
-		return inv.Err()
-	}
 }
 
 func undrainCommand() *cmdline.Command {
