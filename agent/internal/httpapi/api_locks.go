@@ -23,9 +23,6 @@ import (
 const (
 	// redisTimeout bounds one call to Redis.
 	redisTimeout = 5 * time.Second
-	// listLocksTimeout bounds a whole listing, of which each step is bounded by redisTimeout. It
-	// is below httpserver.WriteTimeout.
-	listLocksTimeout = 25 * time.Second
 	// forceReleaseTimeout bounds one forced release.
 	forceReleaseTimeout = 5 * time.Second
 	// maxLocks is the maximum number of locks in one response.
@@ -48,13 +45,12 @@ func (a *locksAPI) list(r *request) (any, error) {
 	if r.query.err != nil {
 		return nil, r.query.err
 	}
+	defer r.extendDeadline() // a scan lasts as long as Redis keeps responding
 	return a.read(r.Context(), after, int(limit))
 }
 
 // read returns one page of locks, starting after the given name.
 func (a *locksAPI) read(ctx context.Context, after string, limit int) (api.Locks, error) {
-	ctx, cancel := context.WithTimeout(ctx, listLocksTimeout)
-	defer cancel()
 	ctx, stop := lockinfo.ListingContext(ctx, redisTimeout, nil)
 	defer stop()
 	l, err := a.locks.Locks(ctx, after, limit)

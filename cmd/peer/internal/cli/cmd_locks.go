@@ -21,6 +21,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -42,7 +43,7 @@ with --redis, --config or PEER_REDIS_PREFIX, it connects to Redis directly and l
 locks that ` + "`peer lock`" + ` would use.
 
 Without NAME it scans every key in the Redis database, 10,000 per round trip, and shows its
-progress on a terminal. The agent gives up after 25 s; a direct connection has no limit.
+progress on a terminal. It has no time limit, as long as Redis and the agent respond.
 
 HOLDER is MEMBER/finished if the job has ended and --at-least still keeps its lock.
 
@@ -199,9 +200,8 @@ const (
 	// progressInterval is the delay before each update of the progress line. Most listings finish
 	// before the first update.
 	progressInterval = 500 * time.Millisecond
-	// agentListTimeout bounds the request for all locks. It is longer than the agent's own timeout
-	// of 25 s, so that the user sees the agent's error.
-	agentListTimeout = 30 * time.Second
+	// livenessInterval is how often a listing makes sure that the agent still responds.
+	livenessInterval = 5 * time.Second
 )
 
 // showProgress keeps a progress line up to date if stderr is a terminal, until erase is called.
@@ -234,30 +234,53 @@ func showProgress(inv *invocation, line func(elapsed time.Duration) string) (era
 // allLocksFromAgent returns the body of GET /v1/locks with all pages merged. If there is only one page, its
 // body is returned unchanged.
 func allLocksFromAgent(inv *invocation) ([]byte, error) {
-	c, err := inv.locator.Client(api.WithTimeout(agentListTimeout))
+	c, err := inv.locator.Client(api.WithTimeout(0))
 	if err != nil {
 		return nil, err
+	}
+	defer c.Close()
+	ctx, cancel := context.WithCancelCause(inv)
+	defer cancel(nil)
+	go func() { cancel(awaitHang(ctx, inv)) }()
+	page := func(query url.Values) ([]byte, error) {
+		body, err := c.Raw(ctx, http.MethodGet, "/v1/locks", query, nil)
+		return body, cmp.Or(context.Cause(ctx), err)
 	}
 	erase := showProgress(inv, func(elapsed time.Duration) string {
 		return fmt.Sprintf("waiting for the agent to scan the Redis keys: %v", elapsed.Round(time.Second))
 	})
 	defer erase()
-	body, err := c.Raw(inv, http.MethodGet, "/v1/locks", nil, nil)
+	body, err := page(nil)
 	var all api.Locks
 	if err != nil || json.Unmarshal(body, &all) != nil || all.Next == "" {
 		return body, err
 	}
 	for all.Next != "" {
-		var page api.Locks
-		if body, err = c.Raw(inv, http.MethodGet, "/v1/locks", url.Values{"after": {all.Next}}, nil); err != nil {
+		var more api.Locks
+		if body, err = page(url.Values{"after": {all.Next}}); err != nil {
 			return nil, err
 		}
-		if err := json.Unmarshal(body, &page); err != nil {
+		if err := json.Unmarshal(body, &more); err != nil {
 			return nil, fmt.Errorf("read the agent's response: %w", err)
 		}
-		all.Locks, all.Next = append(all.Locks, page.Locks...), page.Next
+		all.Locks, all.Next = append(all.Locks, more.Locks...), more.Next
 	}
 	return json.Marshal(all)
+}
+
+// awaitHang returns an error once the agent has stopped responding, or nil when ctx ends.
+func awaitHang(ctx context.Context, inv *invocation) error {
+	c, err := inv.locator.Client()
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for retry.Sleep(ctx, livenessInterval) {
+		if _, err := c.Live(ctx); errors.As(err, new(*api.UnreachableError)) {
+			return err
+		}
+	}
+	return nil
 }
 
 // drawLocks adds a row for each holder. The waiters of a lock are shown in its first row.

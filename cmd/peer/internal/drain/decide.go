@@ -107,6 +107,11 @@ func (o *observations) decide(locks []lock) (v verdict) {
 	return v
 }
 
+// awaitsUnelected reports whether v has a hold that the drain itself may be running under.
+func (o *observations) awaitsUnelected(v verdict) bool {
+	return slices.ContainsFunc(v.running, func(l lock) bool { return len(o.fences[l.name]) > 0 })
+}
+
 func (o *observations) awaitedHolds(l lock) []hold {
 	if _, isElected := o.electionOf(l.name); !isElected {
 		return slices.DeleteFunc(slices.Clone(l.holds), func(h hold) bool { return !slices.Contains(o.fences[l.name], h.Fence) })

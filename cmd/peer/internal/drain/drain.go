@@ -9,6 +9,7 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -20,10 +21,14 @@ import (
 const (
 	// pollInterval is the time between two queries for running work.
 	pollInterval = 500 * time.Millisecond
-	// queryTimeout bounds each query of a wait.
+	// queryTimeout bounds each query of a wait. A scan of Redis may also use the rest of --wait.
 	queryTimeout = 5 * time.Second
 	// briefTimeout bounds a query that the drain can do without.
 	briefTimeout = time.Second
+	// quietTime is how long a wait with a limit prints nothing without a terminal, where output may cause a mail.
+	quietTime = 2 * time.Second
+	// selfWaitHintDelay is how long a drain waits for plain work before it suggests that it may be waiting for itself.
+	selfWaitHintDelay = 10 * time.Second
 )
 
 // Config describes one run of `peer drain`.
@@ -94,15 +99,22 @@ func (w *Waiter) untilStopped(ctx context.Context, untilReboot bool) error {
 		advice = "the drain stays in effect; " + advice
 	}
 	var v verdict
+	hintAt := time.Now().Add(selfWaitHintDelay)
+	showHint := sync.OnceFunc(func() {
+		w.cfg.Out.Note("if this drain is part of a command that holds one of these locks, it waits for itself: run it with PEER_LOCK_NAME=NAME")
+	})
 	err = w.poll(ctx, advice, func() (string, error) {
 		var err error
 		if v.running = w.stillRunning(ctx, v.running); len(v.running) == 0 {
-			v, err = w.survey(ctx, queryTimeout)
+			v, err = w.survey(ctx, max(w.timeLeft(), queryTimeout))
 		}
 		switch {
 		case err != nil: // the agent or Redis may return
 			return fmt.Sprintf("cannot tell what still runs on %s: %v", w.drain.Node, err), nil
 		case len(v.running) > 0:
+			if time.Now().After(hintAt) && w.seen.awaitsUnelected(v) {
+				showHint()
+			}
 			return fmt.Sprintf("still running on %s: %s", w.drain.Node, describe(v.running)), nil
 		}
 		return "", nil
@@ -124,8 +136,7 @@ func (w *Waiter) timeLeft() time.Duration {
 
 // poll calls obstacle until it fails or returns "". After --wait it fails with exit code 75 and advice.
 func (w *Waiter) poll(ctx context.Context, advice string, obstacle func() (string, error)) error {
-	// Without a terminal, progress is printed only if the wait has no limit.
-	showsProgress := output.IsTerminal(w.cfg.Out.Stderr) || !w.cfg.HasLimit
+	isWatched := output.IsTerminal(w.cfg.Out.Stderr) || !w.cfg.HasLimit
 	shown := ""
 	for {
 		state, err := obstacle()
@@ -136,6 +147,7 @@ func (w *Waiter) poll(ctx context.Context, advice string, obstacle func() (strin
 		if pause == 0 {
 			return exit.WithCode(exit.Timeout, fmt.Errorf("drain: after %v, %s\n%s", w.cfg.Wait, state, advice))
 		}
+		showsProgress := isWatched || time.Since(w.began) >= quietTime
 		if showsProgress && state != shown {
 			w.cfg.Out.Note("%s", state)
 			shown = state

@@ -1,13 +1,16 @@
 package drain
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/cmd/peer/internal/output"
 )
 
 // lastInstances returns the services that the drain must not take out of rotation yet.
@@ -115,11 +118,19 @@ func (w *Waiter) identifyHolders(ctx context.Context, locks []lock) (err error) 
 func describe(running []lock) string {
 	var texts []string
 	for _, l := range running {
-		if len(l.holds) == 0 {
-			texts = append(texts, l.name+" (unconfirmed: `peer locks` shows no lock for it)")
-		} else {
-			texts = append(texts, l.name)
+		var holders []string
+		for _, h := range l.holds {
+			holders = append(holders, describeHolder(h))
 		}
+		texts = append(texts, l.name+" ("+cmp.Or(output.JoinTruncated(holders), "unconfirmed: `peer locks` shows no lock for it")+")")
 	}
 	return strings.Join(texts, ", ")
+}
+
+func describeHolder(h hold) string {
+	command := output.Cell(cmp.Or(h.Command, "a program"))
+	if h.pid() == 0 {
+		return command
+	}
+	return fmt.Sprintf("%s, pid %d", command, h.pid())
 }
