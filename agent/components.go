@@ -157,7 +157,7 @@ func (a *Agent) serveAPI() error {
 		View: b, Host: b, Admin: b, Process: b, Metrics: gatherers, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
 		StoreWarnings: a.registry.StoreWarnings, OwnerlessInstances: a.registry.OwnerlessInstances, ZoneTag: a.cfg.ZoneTag, ConsulAddr: a.consulAddr,
 		Picker: picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, Feed: n.feed,
-		History: historyBackend{a.locks.leases, a.locks.expected},
+		History: historyBackend{a.locks.leases, a.locks.expected}, Records: a.locks.leases,
 		Elections: registry.Elections{
 			Registry: a.registry, Monitor: a.monitor.elections, RequireJoined: n.requireJoined, Inspect: a.locks.inspector(),
 			IsLeaving: a.lifecycle.leaveRequested.Load,

@@ -87,6 +87,9 @@ type RunReport struct {
 
 	// ForcedStop is set if the command was killed, or if its background processes were stopped.
 	ForcedStop ForcedStop
+	// Role is RoleWork if the run only excludes a job or an election with this name. It is then listed, but does
+	// not count as a run of that work. By default it counts.
+	Role Role
 }
 
 // ExpectNever as RunReport.Expect marks a job that runs on demand. It is reported neither as
@@ -107,7 +110,8 @@ const maxSchedule = 1000
 // Once its end is recorded, a run never changes. A run that lasts for weeks must be reported again
 // periodically, or its record expires.
 //
-// The history keeps 100 runs of a name, for 40 days, and 10,000 names or 16 MB in all. The newest
+// The history keeps 100 runs of a name, for 40 days, and 10,000 names or 16 MB in all. A job with an
+// Expect is kept until 40 days after it is overdue. The newest
 // run and the last successful run of a name are kept until the name itself is evicted. Periodic
 // jobs and elections that have a summary (see RunSummaries) are evicted last.
 func (c *Client) RecordRun(ctx context.Context, r RunReport) error {
@@ -134,7 +138,7 @@ func (r RunReport) encode(node string) (script.Report, error) {
 	}
 	outcome := cmp.Or(r.Outcome, RunRunning)
 	out := script.Report{
-		Name: r.Name, Group: r.Name, Kind: string(kind), Fence: r.Fence, Number: r.Number,
+		Name: r.Name, Group: r.Name, Kind: string(kind), Fence: r.Fence, Number: r.Number, OnlyExcludes: r.Role == RoleWork,
 		Age: r.Age, Lasted: r.Lasted, Expect: r.Expect, Node: sanitizeRunField(cmp.Or(r.Node, node)), Reason: sanitizeRunField(r.Reason),
 	}
 	switch {

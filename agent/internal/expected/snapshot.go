@@ -28,8 +28,8 @@ const (
 	// allRuns and maxSummaries are the limits of the history in Redis.
 	allRuns      = 100
 	maxSummaries = 200
-	// maxInspections bounds the elections whose locks are read at the same time.
-	maxInspections = 16
+	// maxInspections bounds the names whose locks are read at the same time.
+	maxInspections = 32
 )
 
 // A Snapshot is the state of all expected names at one time.
@@ -76,11 +76,15 @@ func Read(ctx context.Context, c *lockclient.Client) (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	s.Full = len(s.Names) >= maxSummaries && !slices.ContainsFunc(s.Names, Name.makesRoom)
-	seemsOverdue := func(n Name) bool {
+	needsOlderRuns := func(n Name) bool {
 		problem, _ := n.judge(s.At)
-		return problem == api.RunOverdue && n.Runs[0][0].Expect == 0
+		mayShowLongerPauses := problem == api.RunOverdue && n.Runs[0][0].Expect == 0
+		return mayShowLongerPauses || n.hasMaintenance
 	}
-	if err := s.readRuns(ctx, c, allRuns, seemsOverdue); err != nil { // older runs may show longer pauses
+	if err := s.readRuns(ctx, c, allRuns, needsOlderRuns); err != nil {
+		return Snapshot{}, err
+	}
+	if err := s.readRetries(ctx, c); err != nil {
 		return Snapshot{}, err
 	}
 	if err := s.readOverdueHolders(ctx, c); err != nil {
@@ -154,7 +158,9 @@ func (s *Snapshot) readRuns(ctx context.Context, c *lockclient.Client, perLock i
 	for _, n := range selected {
 		n.Runs = nil
 		for _, lock := range n.locks() {
-			if runs := byLock[lock]; len(runs) > 0 {
+			runs := slices.DeleteFunc(byLock[lock], func(r lockclient.Run) bool { return r.Maintenance })
+			n.hasMaintenance = n.hasMaintenance || len(runs) < len(byLock[lock])
+			if len(runs) > 0 {
 				n.Runs = append(n.Runs, runs)
 			}
 		}
@@ -164,28 +170,37 @@ func (s *Snapshot) readRuns(ctx context.Context, c *lockclient.Client, perLock i
 
 // readLocks sets the Lock and the Roster of each election.
 func (s *Snapshot) readLocks(ctx context.Context, c *lockclient.Client) error {
+	return inParallel(ctx, s.Names, func(ctx context.Context, n *Name) error {
+		if n.Kind == lockclient.KindPeriodic {
+			return nil
+		}
+		for name, into := range map[string]*api.Lock{n.locks()[0]: &n.Lock, api.RosterLock(n.Name): &n.Roster} {
+			info, err := c.Inspect(ctx, name)
+			if err != nil && !errors.Is(err, lockclient.ErrBadName) { // a long name has no roster
+				return err
+			}
+			*into = lockinfo.APILock(info)
+		}
+		return nil
+	})
+}
+
+// inParallel calls read for each name, up to maxInspections at a time, and returns the first error.
+func inParallel(ctx context.Context, names []Name, read func(context.Context, *Name) error) error {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	slots := make(chan struct{}, maxInspections)
-	var inspections sync.WaitGroup
-	inspect := func(name string, into *api.Lock) {
+	var reads sync.WaitGroup
+	for i := range names {
 		slots <- struct{}{}
-		inspections.Go(func() {
+		reads.Go(func() {
 			defer func() { <-slots }()
-			info, err := c.Inspect(ctx, name)
-			if err != nil && !errors.Is(err, lockclient.ErrBadName) { // a long name has no roster
+			if err := read(ctx, &names[i]); err != nil {
 				fail(err)
 			}
-			*into = lockinfo.APILock(info)
 		})
 	}
-	for i := range s.Names {
-		if n := &s.Names[i]; n.Kind != lockclient.KindPeriodic {
-			inspect(n.locks()[0], &n.Lock)
-			inspect(api.RosterLock(n.Name), &n.Roster)
-		}
-	}
-	inspections.Wait()
+	reads.Wait()
 	return context.Cause(ctx)
 }
 
@@ -229,9 +244,10 @@ func (s Snapshot) Warnings(status api.StatusExpected) []api.Warning {
 				fix = fmt.Sprintf("if it hangs, stop its process on %s; use %s only as a last resort, because the job may keep running",
 					process, hint.Command("peer unlock --force %s", p.Name))
 			}
-			fix += "; to change its expected schedule, run the job with a new `--expect`, or with `--expect never`"
+			fix += "; if you have changed its schedule, " + hint.Command("peer history --forget %s", p.Name) + " clears the old deadline"
 		case api.RunFailed:
-			fix = "its output is in cron's mail or in the log of " + s.failedHost(p.Name) + "; " + fix
+			fix = "its output is in cron's mail or in the log of " + s.failedHost(p.Name) + "; to repeat it, run " +
+				hint.Command("peer job --now %s -- COMMAND", p.Name) + "; " + fix
 		case api.RunFailing:
 			fix = seeHistory + " and the candidates' logs"
 		}

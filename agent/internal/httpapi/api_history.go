@@ -46,6 +46,7 @@ func (a historyAPI) record(r *request) (any, error) {
 	if report.Lease == "" {
 		return nil, badRequest(`send {"lease":"…"} with the lease from POST /v1/locks/{name}`, "the lease is missing")
 	}
+	report.Role = api.Role(r.Header.Get(api.RoleHeader))
 	return emptyResponse, lockError(a.history.RecordRun(r.Context(), r.name(), report))
 }
 

@@ -161,6 +161,13 @@ var operations = map[string]operation{
 		id: "forgetHistory", summary: "Stop expecting an election or a job, until it runs again", answer: struct{}{},
 		fails: lockErrorKinds(api.KindNoLock, api.KindLockHeld),
 	},
+	"GET /v1/jobs/{name}/record": {
+		id: "jobState", summary: "The record that `peer job` keeps, and the holder of the job's lock", answer: api.JobState{}, fails: lockErrorKinds(),
+	},
+	"PUT /v1/jobs/{name}/record": {
+		id: "updateJob", summary: "Replace the record that `peer job` keeps", body: api.JobUpdate{}, answer: struct{}{},
+		more: "It serves only `peer job`.", fails: lockErrorKinds(api.KindLockLost),
+	},
 	"POST /v1/locks/{name}/release": {
 		id: "releaseLockByPost", summary: "The same as DELETE /v1/locks/{name}, for clients that send no body with DELETE",
 		body: api.LeaseRequest{}, answer: api.Released{},

@@ -40,6 +40,7 @@ func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []
 		elections = electionsAPI{a.Elections}
 		locks     = &locksAPI{locks: a.Locks, log: log}
 		history   = historyAPI{a.History}
+		records   = jobRecordsAPI{a.Records}
 		events    = eventsAPI{a.Feed, a.Host, a.Answers, access.NewPool(maxStreams), log}
 		keyring   = keyringAPI{a.Admin}
 		process   = processAPI{a.Process}
@@ -91,6 +92,8 @@ func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []
 		{"GET /v1/history/{name}", access.Read, []string{"limit", "per_name"}, history.get},
 		{"POST /v1/history/{name}", access.Use, nil, history.record},
 		{"DELETE /v1/history/{name}", access.Operate, nil, history.forget},
+		{"GET /v1/jobs/{name}/record", access.Read, nil, records.get},
+		{"PUT /v1/jobs/{name}/record", access.Use, nil, records.put},
 		{eventsRoute, access.Read, []string{"since", "handle", "handler"}, events.subscribe},
 		{"POST /v1/events", access.Operate, nil, events.send},
 		{"POST /v1/events/wait", access.Operate, nil, events.sendAndWait},

@@ -23,7 +23,8 @@ func ReadHistory(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) 
 		if r.KeptExpect == lockclient.ExpectNever {
 			run.ExpectMS = r.KeptExpect.Milliseconds()
 		}
-		if !seen[r.Name] {
+		run.Maintenance = r.Maintenance
+		if !seen[r.Name] && !r.Maintenance {
 			seen[r.Name] = true
 			if due, _ := schedule.Due(r); !due.IsZero() {
 				run.NextDue = &due
@@ -50,7 +51,7 @@ func RunReport(name string, fence uint64, r api.RunReport) lockclient.RunReport 
 		Name: name, Fence: fence, Number: r.Number, Kind: lockclient.RunKind(r.Kind),
 		Age: millis(r.AgeMS), Lasted: millis(r.LastedMS), Expect: millis(r.ExpectMS), Schedule: r.Schedule,
 		Outcome: lockclient.RunOutcome(r.Outcome), ExitCode: r.ExitCode, Reason: r.Reason, StopCause: lockclient.StopCause(r.StopCause),
-		ForcedStop: lockclient.ForcedStop(r.ForcedStop),
+		ForcedStop: lockclient.ForcedStop(r.ForcedStop), Role: lockclient.Role(r.Role),
 	}
 }
 

@@ -15,16 +15,13 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-const (
-	// cronLateness is how long after its time a job under cron may start.
-	cronLateness = 5 * time.Minute
-	// maxPeriod is a day less than the history keeps a name.
-	maxPeriod = 39 * 24 * time.Hour
-)
+// cronLateness is how long after its time a job under cron may start.
+const cronLateness = 5 * time.Minute
 
 // A Schedule says when a job's next run is due. It starts nothing. The zero value states nothing.
 type Schedule struct {
 	period     time.Duration // or lockclient.ExpectNever
+	text       string        // as it was typed, with any CRON_TZ=; empty unless it is a cron expression
 	expression string
 	times      *cron.SpecSchedule // works on the results of wallClock
 	zone       *time.Location     // nil if no run is expected
@@ -53,19 +50,19 @@ func Parse(text string) (Schedule, error) {
 	if err != nil {
 		return Schedule{}, fmt.Errorf("%w; %s", err, want)
 	}
-	return Schedule{expression: expression, times: times, zone: zone}, nil
+	return Schedule{text: text, expression: expression, times: times, zone: zone}, nil
 }
+
+// Cron returns the cron expression as it was typed, or "" if s is none.
+func (s Schedule) Cron() string { return s.text }
 
 // ExpectsRuns reports whether s is a duration or a cron expression.
 func (s Schedule) ExpectsRuns() bool { return s.zone != nil }
 
 // CheckWatchable returns why nobody would notice if the run after the one at start were missed, or nil.
 func (s Schedule) CheckWatchable(start time.Time, minHold time.Duration) error {
-	switch expect := s.Expectation(start, minHold, 0).Expect; {
-	case s.ExpectsRuns() && expect == lockclient.ExpectNever:
+	if s.ExpectsRuns() && s.Expectation(start, minHold, 0).Expect == lockclient.ExpectNever {
 		return errors.New("its schedule has no next time")
-	case expect > maxPeriod:
-		return fmt.Errorf("its next run is due in %.0f days, and the history keeps a job for only 40", expect.Hours()/24)
 	}
 	return nil
 }

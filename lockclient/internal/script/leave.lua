@@ -31,6 +31,8 @@ if held then
     redis.call('SET', KEYS[1], '=' .. held, 'PX', string.format('%.0f', left_ms))
     local fence_key = KEYS[2]
 --#include extendfence.lua
+    -- A record has a name of its own each time, and its fence guards nothing.
+    if string.find(held, '"role":"record"', 1, true) then redis.call('PEXPIRE', fence_key, string.format('%.0f', left_ms)) end
     -- The first two waiters have a timer for the end of the hold, which has just moved.
     for _, waiter in ipairs(redis.call('ZRANGE', KEYS[3], 0, 1)) do
       notify_waiter(waiter, 'ask ' .. waiter .. ' ' .. fence .. ' 0 0 ' .. KEYS[1])

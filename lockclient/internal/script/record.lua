@@ -7,7 +7,7 @@
 --       7 duration in ms   8 outcome, empty while it runs   9 exit code   10 node   11 reason
 --       12 max runs per name   13 max names   14 max bytes   15 max groups   16 retention in ms
 --       17 ms from the start until the next run is overdue; 0 if not stated, -1 for never   18 schedule
---       19 stop cause, or empty   20 forced stop, or empty
+--       19 stop cause, or empty   20 forced stop, or empty   21 1 if the run only excludes the group's own work
 -- Returns 1, or the text of an error. The error is not raised, because the client would conclude
 -- that Redis refuses locks too.
 local name, group, kind, node = ARGV[1], ARGV[2], ARGV[3], ARGV[10]
@@ -18,11 +18,14 @@ local now, total_bytes
 
 local function format_int(n) return string.format('%.0f', n) end
 
+local maintenance_line = '^' .. string.rep('[^\t]*\t', 13) .. 'maintenance'
+
 local function parse_run(line)
+  local counts = not (string.find(line, '\tmaintenance', 1, true) and string.find(line, maintenance_line))
   local fence, number, started, ended, outcome, code, run_node = string.match(line, '^(%d+)\t(%d+)\t(%d+)\t(%d+)\t(%a*)\t(%d*)\t([^\t]*)\t')
   return fence and {
     line = line, fence = tonumber(fence), number = tonumber(number), started = tonumber(started),
-    ended = tonumber(ended), success = outcome == 'exited' and code == '0', node = run_node,
+    ended = tonumber(ended), counts = counts, success = counts and outcome == 'exited' and code == '0', node = run_node,
   }
 end
 
@@ -34,19 +37,21 @@ local function load_runs(lock_name)
   return runs
 end
 
-local function last_success(runs)
+local function newest_that(property, runs)
   for _, run in ipairs(runs) do
-    if run.success then return run end
+    if run[property] then return run end
   end
 end
 
--- store_runs writes at most limit runs, always including the newest and the last success, and
--- updates total_bytes. It returns the number of runs written.
+local function last_success(runs) return newest_that('success', runs) end
+
+-- store_runs writes at most limit runs, always including the newest, the newest that counts and the last
+-- success, and updates total_bytes. It returns the number of runs written.
 local function store_runs(lock_name, runs, limit)
-  local success, lines = last_success(runs), {}
-  local room = success and limit - 1 or limit
+  local success, counted, lines = last_success(runs), newest_that('counts', runs), {}
+  local room = limit - (success and 1 or 0) - (counted and counted ~= success and 1 or 0)
   for i, run in ipairs(runs) do
-    if run == success then
+    if run == success or run == counted then
       lines[#lines + 1] = run.line
     elseif i == 1 or room > 0 and math.max(run.started, run.ended) > now - keep_ms then
       lines[#lines + 1] = run.line
@@ -130,7 +135,8 @@ local function make_room()
   while total_bytes > max_bytes and redis.call('ZCARD', KEYS[2]) > 1 do
     local largest = redis.call('ZRANGE', KEYS[3], -1, -1)[1]
     local runs = load_runs(largest)
-    if #runs > 2 then store_runs(largest, runs, math.max(2, math.floor(#runs * 0.75))) else evict_one() end
+    local has_shrunk = #runs > 2 and store_runs(largest, runs, math.max(2, math.floor(#runs * 0.75))) < #runs
+    if not has_shrunk then evict_one() end
   end
 end
 
@@ -174,11 +180,13 @@ local function upsert_run(runs)
   local ended = ARGV[8] == '' and 0 or math.max(started, math.min(now, started + tonumber(ARGV[7])))
   local fields = {ARGV[4], ARGV[5], format_int(started), format_int(ended), ARGV[8], ARGV[9], node, ARGV[11]}
   fields[9] = expectation(runs, index, existing)
-  if stop_cause ~= '' or forced_stop ~= '' then
+  local is_maintenance = ARGV[21] == '1' and is_watched(load_summary(election_of(name) or group).kind)
+  if stop_cause ~= '' or forced_stop ~= '' or is_maintenance then
     fields[9] = fields[9] or '0\t0\t'
     fields[10] = stop_cause
   end
-  if forced_stop ~= '' then fields[11] = forced_stop end
+  if forced_stop ~= '' or is_maintenance then fields[11] = forced_stop end
+  if is_maintenance then fields[12] = 'maintenance' end
   local run = parse_run(table.concat(fields, '\t'))
   if existing then
     runs[index] = run
@@ -188,20 +196,20 @@ local function upsert_run(runs)
   return index == 1 and #runs > 1 and runs[2].node ~= node
 end
 
--- expects_next_run reports whether a stated deadline for the next run is in force.
-local function expects_next_run(runs)
+-- deadline_in_force returns the stated ms from a run's start until the next is overdue, or 0 if there are none.
+local function deadline_in_force(runs)
   for _, run in ipairs(runs) do
     local stated, kept = stored_expectation(run)
-    if stated then return string.match(kept, '^[1-9]') ~= nil end
+    if stated then return tonumber(string.match(kept, '^%d+') or 0) end
   end
-  return false
+  return 0
 end
 
 -- summary_rank returns the rank of the group's summary. The lowest rank is evicted first. Releases
 -- up to v0.7.0 write ranks 0 to 3 only.
 local function summary_rank(runs)
   local is_election = kind == 'leader' or kind == 'shard'
-  if kind == 'periodic' and expects_next_run(runs) then return 5 end
+  if kind == 'periodic' and deadline_in_force(runs) > 0 then return 5 end
   if is_election and runs[1].ended == 0 then return 4 end
   local unfinished = is_election and not last_success(runs)
   local recurs = #runs > 1 or unfinished
@@ -209,13 +217,13 @@ local function summary_rank(runs)
 end
 
 -- update_summary updates the kind, the last success and the count of owner changes of the group.
-local function update_summary(runs, owner_changed)
+local function update_summary(runs, owner_changed, kept_from)
   local stored = load_summary(group)
   if kind == 'job' and stored.kind then kind = stored.kind end -- a manual run of a periodic job keeps its kind
   local last = last_success(runs)
   local success = math.max(stored.success, last and last.ended or 0)
   local changes = stored.changes + (owner_changed and kind ~= 'slots' and 1 or 0)
-  redis.call('HSET', KEYS[1], '\t' .. group, table.concat({kind, format_int(success), format_int(changes), format_int(now)}, '\t'))
+  redis.call('HSET', KEYS[1], '\t' .. group, table.concat({kind, format_int(success), format_int(changes), format_int(kept_from)}, '\t'))
   -- Each rank outweighs all differences in age.
   redis.call('ZADD', KEYS[5], format_int(now + summary_rank(runs) * keep_ms), group)
   if redis.call('ZCARD', KEYS[5]) > max_groups then
@@ -223,10 +231,10 @@ local function update_summary(runs, owner_changed)
   end
 end
 
--- set_expiry lets key expire after the retention. On a 32-bit system, the embedded Redis of peer dev
+-- set_expiry lets key expire after ms. On a 32-bit system, the embedded Redis of peer dev
 -- accepts at most 2^31 - 1 ms, or 24 days. Any other error is raised by the second call.
-local function set_expiry(key)
-  local reply = redis.pcall('PEXPIRE', key, ARGV[16])
+local function set_expiry(key, ms)
+  local reply = redis.pcall('PEXPIRE', key, format_int(ms))
   if type(reply) ~= 'number' then redis.call('PEXPIRE', key, '2147483647') end
 end
 
@@ -246,12 +254,14 @@ local ok, failure = pcall(function()
   else
     redis.call('ZREM', KEYS[4], name)
   end
-  redis.call('ZADD', KEYS[2], format_int(now), name)
+  local kept_from = now + deadline_in_force(runs)
+  redis.call('ZADD', KEYS[2], format_int(kept_from), name)
   evict_expired()
-  update_summary(runs, owner_changed)
+  update_summary(runs, owner_changed, kept_from)
   make_room()
   redis.call('HSET', KEYS[1], '', format_int(total_bytes))
-  for key = 1, 5 do set_expiry(KEYS[key]) end
+  local latest = tonumber(redis.call('ZRANGE', KEYS[2], -1, -1, 'WITHSCORES')[2] or now)
+  for key = 1, 5 do set_expiry(KEYS[key], math.max(latest - now, 0) + keep_ms) end
 end)
 if ok then return 1 end
 return type(failure) == 'table' and failure.err or tostring(failure)

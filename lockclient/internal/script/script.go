@@ -9,6 +9,7 @@
 //	PREFIX{NAME}:q   the queue: IDs by place
 //	PREFIX{NAME}:w   the waiters: until when they are valid, and how to send them messages
 //	PREFIX{NAME}:h   the shared holds, sorted by their expiry
+//	PREFIX{NAME}:j   the record of a job: the fence that wrote it, and an api.JobRecord as JSON
 //
 // README.md describes the keys of the term, which keep locks exclusive when Redis fails.
 //

@@ -1,0 +1,80 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+)
+
+// JobRecordVersion is the format of a JobRecord in Redis.
+const JobRecordVersion = 1
+
+// JobRecord is what the hosts of a `peer job` know of its runs. It is stored beside the job's lock, and does not
+// depend on the history.
+type JobRecord struct {
+	Version  int    `json:"version"`
+	Schedule string `json:"schedule,omitempty"`  // the cron expression of the last scheduled run, as it was typed
+	TimeZone string `json:"time_zone,omitempty"` // the zone in which that run read it
+	TTLMS    int64  `json:"ttl_ms,omitempty"`    // the time to live of that run's lock
+	// Last is the newest run of any kind.
+	Last JobRun `json:"last"`
+	// Taken has the newest attempt of each of the last scheduled times, in the order in which they were taken.
+	Taken []JobRun `json:"taken,omitempty"`
+	// Failers are the hosts on which the job has failed and has not succeeded since, the most recent last.
+	Failers []string `json:"failers,omitempty"`
+}
+
+// JobRun is one run in a JobRecord.
+type JobRun struct {
+	Due      time.Time `json:"due,omitzero"`       // the scheduled time; missing for a run by hand or with --at-least
+	Next     time.Time `json:"next,omitzero"`      // the scheduled time after Due
+	ByHand   bool      `json:"by_hand,omitempty"`  // it was started with --now
+	Attempt  int       `json:"attempt,omitempty"`  // counts the runs of Due, from 1
+	Attempts int       `json:"attempts,omitempty"` // its --attempts
+	Node     string    `json:"node"`
+	Earlier  []string  `json:"earlier,omitempty"` // the hosts of the earlier attempts
+	Fence    uint64    `json:"fence"`
+	// FirstFence is the fence of the first attempt.
+	FirstFence uint64 `json:"first_fence,omitempty"`
+	// Outcome stays running if the run has vanished, which shows in that its fence no longer holds the lock.
+	Outcome  RunOutcome `json:"outcome"`
+	ExitCode int        `json:"exit_code,omitempty"`
+	Reason   string     `json:"reason,omitempty"`
+	Ended    time.Time  `json:"ended,omitzero"` // by the Redis server's clock
+	Command  JobCommand `json:"command,omitzero"`
+}
+
+// JobCommand tells two jobs with one name apart. Its digests are too short to confirm a guessed password.
+type JobCommand struct {
+	UID   int    `json:"uid"`
+	Exact string `json:"exact"` // the digest of the arguments
+	// Loose has digests that leave out what usually differs between hosts. One match is enough.
+	Loose []string `json:"loose,omitempty"`
+}
+
+// JobState answers GET /v1/jobs/{name}/record. Its fields were read at one instant.
+type JobState struct {
+	Record *JobRecord `json:"record"` // null if the job has none
+	Hold   *LockHold  `json:"hold"`   // null if the job's lock is free
+	Now    time.Time  `json:"now"`    // by the Redis server's clock
+	Node   string     `json:"node"`   // the name under which this agent's host holds locks
+}
+
+// JobUpdate is the body of PUT /v1/jobs/{name}/record.
+type JobUpdate struct {
+	Fence  uint64    `json:"fence"` // of the hold on the job's lock, or of the run that wrote the present record
+	Record JobRecord `json:"record"`
+}
+
+func jobRecordPath(name string) string { return "/v1/jobs/" + PathSegment(name) + "/record" }
+
+// JobState returns the record that `peer job` keeps for name. An agent of v0.18.0 responds with KindNotFound.
+func (c *Client) JobState(ctx context.Context, name string) (JobState, error) {
+	return get[JobState](ctx, c, jobRecordPath(name), nil, 0)
+}
+
+// UpdateJob replaces the record of the job name, for `peer job`. It fails with KindLockLost if u.Fence is out of date.
+func (c *Client) UpdateJob(ctx context.Context, name string, u JobUpdate) error {
+	_, err := c.write(ctx, http.MethodPut, jobRecordPath(name), nil, u, 0)
+	return err
+}

@@ -1,0 +1,42 @@
+package script
+
+import (
+	"strings"
+	"time"
+)
+
+var job = load("job.lua")
+
+const jobSuffix = ":j"
+
+// IsJobKey reports whether key holds the record of a job.
+func IsJobKey(key string) bool { return strings.HasSuffix(key, "}"+jobSuffix) }
+
+func (k *Keys) jobCall(args ...any) Call {
+	return job.call(k, append(k.all[:], k.Lock+jobSuffix), args...)
+}
+
+// ReadJob returns the call that reads the job's record together with the holders of its lock. See DecodeJob.
+func (k *Keys) ReadJob() Call {
+	c := k.jobCall("read")
+	c.ReadOnly = true
+	return c
+}
+
+// WriteJob returns the call with which the run that has this fence replaces the job's record. The reply is 1
+// if it has done so.
+func (k *Keys) WriteJob(fence uint64, record string, lifetime time.Duration) Call {
+	return k.jobCall("write", fence, record, lifetime.Milliseconds())
+}
+
+// DecodeJob parses the reply to ReadJob.
+func DecodeJob(reply any) (record string, now time.Time, lock State, err error) {
+	fields, _ := reply.([]any)
+	if len(fields) != 3 {
+		return "", now, lock, unexpectedReply("job.lua", reply)
+	}
+	record, _ = fields[0].(string)
+	ms, _ := fields[1].(int64)
+	lock, err = DecodeState(fields[2])
+	return record, time.UnixMilli(ms).UTC(), lock, err
+}
