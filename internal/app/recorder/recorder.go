@@ -63,6 +63,14 @@ func (write Writer) Expecting(expect schedule.Expectation) Writer {
 	}
 }
 
+// InRole returns a Writer that adds role to each report.
+func (write Writer) InRole(role api.Role) Writer {
+	return func(ctx context.Context, r api.RunReport) error {
+		r.Role = role
+		return write(ctx, r)
+	}
+}
+
 // A Recorder numbers the runs of one process, and retries their reports.
 type Recorder struct {
 	lastNumber          atomic.Uint64 // the sequence number of the latest run

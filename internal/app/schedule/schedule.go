@@ -56,6 +56,16 @@ func Parse(text string) (Schedule, error) {
 // Cron returns the cron expression as it was typed, or "" if s is none.
 func (s Schedule) Cron() string { return s.text }
 
+// ZoneName returns the name of the zone in which s is read, or "" if it expects no runs. A zone without a name is
+// called by its offset at t.
+func (s Schedule) ZoneName(t time.Time) string {
+	if s.zone == nil {
+		return ""
+	}
+	zone, _ := zoneOf(t.In(s.zone)).load()
+	return zone.String()
+}
+
 // ExpectsRuns reports whether s is a duration or a cron expression.
 func (s Schedule) ExpectsRuns() bool { return s.zone != nil }
 

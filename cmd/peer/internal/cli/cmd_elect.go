@@ -118,6 +118,9 @@ func runElect(inv *invocation) error {
 	if err != nil {
 		return err
 	}
+	if job.StartErr != nil {
+		return job.StartErr
+	}
 	opts := runner.ElectOptions{Restart: inv.Bool("restart"), Shards: inv.Int("shards")}
 	opts.IgnoresDrain = inv.IsSet("yield-on-drain") && !inv.Bool("yield-on-drain")
 	opts.Priority = inv.Int("priority")

@@ -1,33 +1,36 @@
 package cli
 
 import (
-	"context"
+	"slices"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/cmd/peer/internal/job"
+	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/app/lockinfo"
-	"github.com/peerhq/peer/internal/base/retry"
 )
 
 var jobDefaults = lockDefaults{connectWait: lockinfo.JobConnectWait, ttl: lockinfo.JobTTL, stopTimeout: runner.DefaultStopTimeout}
 
-// maxHeadStart is how long a job on a drained host lets the other hosts go first.
-const maxHeadStart = 10 * time.Second
-
 func jobCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:     "job",
-		Synopsis: "(--expect CRON | --at-least DURATION [--expect WHEN]) [--at-most DURATION] NAME -- COMMAND ARG...",
+		Synopsis: "(--expect CRON [--attempts N] | --at-least DURATION [--expect WHEN] | --now) [--at-most DURATION] NAME -- COMMAND ARG...",
 		Summary:  "run a scheduled job on only one host",
 		Description: `
 Start this command from cron or a timer on every host, and pass the schedule in --expect. For
 each scheduled time, the first host runs COMMAND, as under ` + "`peer lock`" + `. The others exit with
 status 0, and print nothing unless they are on a terminal. They exit with 75 instead if that
-run has failed, or if another job on this host has the same NAME. No host repeats a failed
-run; to run a job by hand, use ` + "`peer lock NAME`" + `. For an interval below ten minutes, the
-defaults of --ttl and --connect-wait are at most a half and a third of it.
+run has failed, if another command has the same NAME, or if --expect does not match the
+scheduler. For an interval below ten minutes, the defaults of --ttl and --connect-wait are at
+most a half and a third of it.
+
+By default, no host repeats a failed run. With --attempts, the other hosts wait for the outcome,
+and one of them retries. COMMAND then finds the number of its attempt in PEER_JOB_ATTEMPT. To
+run a job by hand, use --now.
 
 For a job without a cron schedule, pass --at-least instead. Choose a time that is longer than
 the difference between the hosts' start times, and shorter than the interval between runs.
@@ -38,12 +41,19 @@ quotes it runs on every host. For failed and missed runs, see ` + "`peer help ru
 			# every night; the status warns if it fails, or does not start
 			peer job --at-most 6h --expect '0 3 * * *' nightly -- sh -c 'backup'
 			# every minute
-			peer job --at-most 10m --expect '* * * * *' orders -- ./export.sh`,
-		ExitCodes:   []int{exit.Unavailable, exit.Timeout, exit.LockLost, exit.Refused, exit.Config, exit.Overran, exit.NotRunnable, exit.NotFound, exit.Signal},
-		Group:       groupLock,
-		Page:        "cron",
-		RunsChild:   true,
-		Flags:       lockFlags(jobDefaults),
+			peer job --at-most 10m --expect '* * * * *' orders -- ./export.sh
+			# if it fails or its host dies, retry it on another host
+			peer job --attempts 3 --expect '0 3 * * *' backup -- ./backup.sh
+			# by hand, after you have fixed the cause of a failure
+			peer job --now backup -- ./backup.sh`,
+		ExitCodes: []int{exit.Unavailable, exit.Timeout, exit.LockLost, exit.Refused, exit.Config, exit.Overran, exit.NotRunnable, exit.NotFound, exit.Signal},
+		Group:     groupLock,
+		Page:      "cron",
+		RunsChild: true,
+		Flags: append(lockFlags(jobDefaults),
+			cmdline.Flag{Name: "attempts", Kind: cmdline.Int, Usage: "run each scheduled time up to `N` times, until a run succeeds (default 1)"},
+			cmdline.Flag{Name: "now", Kind: cmdline.Switch, Usage: "run the job by hand, as soon as its lock is free; this uses up no scheduled time"},
+		),
 		AbsentFlags: absentJobFlags(),
 		Args:        []cmdline.Arg{{Name: "NAME", Complete: completeLocks}},
 		Run:         jobAction(runJob),
@@ -66,38 +76,59 @@ func runJob(inv *invocation) error {
 	}
 	due, hasTimes := expect.OccurrenceAt(time.Now())
 	runsOncePerTime := hasTimes && !inv.IsSet("at-least")
-	if !runsOncePerTime && inv.Duration("at-least") <= 0 {
-		return exit.Usagef("pass the job's cron schedule, as in --expect '0 3 * * *'. Otherwise --at-least is required, and must be longer than " +
-			"the difference between the hosts' start times and shorter than the interval between runs. To run a job by hand, use `peer lock`")
-	}
-	job, err := parseLockFlags(inv)
+	options, err := jobOptions(inv, runsOncePerTime)
 	if err != nil {
 		return err
 	}
-	job.IsJob = true
-	job.WaitForever = false
-	job.TimeoutExitCode = exit.OK
-	headStart := job.MinHold / 3
+	spec, err := parseLockFlags(inv)
+	if err != nil {
+		return err
+	}
 	if runsOncePerTime {
-		if err := fitToInterval(inv, job, due.Interval()); err != nil {
+		if err := fitToInterval(inv, spec, due.Interval()); err != nil {
 			return err
 		}
-		headStart = due.Interval() / 6
 	}
-	if inv.locator.HostIsDrained(inv) && !retry.Sleep(inv, min(headStart, maxHeadStart)) {
-		return context.Cause(inv)
+	isTyped := options.ByHand || output.IsTerminal(inv.Stderr)
+	if spec.StartErr != nil && isTyped { // a typo is no failure of the job
+		return spec.StartErr
 	}
-	return runner.Lock(inv, inv.locator, job)
+	spec.Role = api.RoleJob
+	spec.WaitForever = options.ByHand
+	spec.TimeoutExitCode = exit.OK
+	options.IsDrained = !options.ByHand && inv.locator.HostIsDrained(inv)
+	return job.Run(inv, inv.locator, spec, options)
+}
+
+// jobOptions checks the flags that say which kind of job this is.
+func jobOptions(inv *invocation, runsOncePerTime bool) (job.Options, error) {
+	o := job.Options{ByHand: inv.Bool("now"), Attempts: 1, HasTTL: inv.IsSet("ttl"), HasGrace: inv.IsSet("grace")}
+	if inv.IsSet("attempts") {
+		o.Attempts = inv.Int("attempts")
+	}
+	switch {
+	case o.ByHand && slices.ContainsFunc([]string{"expect", "at-least", "attempts"}, inv.IsSet):
+		return o, exit.Usagef("--now runs the job once and keeps its schedule, so leave out --expect, --at-least and --attempts")
+	case o.ByHand:
+	case !runsOncePerTime && inv.Duration("at-least") <= 0:
+		return o, exit.Usagef("pass the job's cron schedule, as in --expect '0 3 * * *'. Otherwise --at-least is required, and must be longer than " +
+			"the difference between the hosts' start times and shorter than the interval between runs. To run a job by hand, pass --now")
+	case o.Attempts < 1:
+		return o, exit.Usagef("--attempts %d: want 1 or more", o.Attempts)
+	case o.Attempts > 1 && !runsOncePerTime:
+		return o, exit.Usagef("--attempts counts the runs of a scheduled time, so pass a cron expression in --expect, and leave out --at-least")
+	}
+	return o, nil
 }
 
 // fitToInterval shortens the defaults of a frequent job, so that neither a dead host's lock nor a start that
 // waits for Redis lasts until the next scheduled time.
-func fitToInterval(inv *invocation, job *runner.Spec, interval time.Duration) error {
+func fitToInterval(inv *invocation, spec *runner.Spec, interval time.Duration) error {
 	if !inv.IsSet("ttl") {
-		job.TTL = min(job.TTL, interval/2)
+		spec.TTL = min(spec.TTL, interval/2)
 	}
 	if !inv.IsSet("connect-wait") {
-		job.ConnectWait = min(job.ConnectWait, interval/3)
+		spec.ConnectWait = min(spec.ConnectWait, interval/3)
 	}
-	return validateJob(inv, job)
+	return validateJob(inv, spec)
 }

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
@@ -99,7 +100,14 @@ func runLock(inv *invocation) error {
 	if err != nil {
 		return err
 	}
+	if job.StartErr != nil { // a typo is reported before the wait for the lock
+		return job.StartErr
+	}
 	job.AwaitsAgent = job.WaitForever && !inv.IsSet("connect-wait")
+	job.OnlyExcludes = !inv.IsSet("expect") && job.MinHold == 0
+	if !job.OnlyExcludes {
+		job.Role = api.RoleJob
+	}
 	return runner.Lock(inv, inv.locator, job)
 }
 

@@ -134,5 +134,8 @@ func runWatch(inv *invocation) error {
 	if err := validateJob(inv, job); err != nil {
 		return err
 	}
+	if job.StartErr != nil {
+		return job.StartErr
+	}
 	return runner.Watch(inv, inv.locator, job, opts)
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
@@ -49,6 +50,7 @@ func jobAction(run func(*invocation) error) func(*cmdline.Call) error {
 // newJob returns a job with the flags that lock, elect and watch have in common.
 func newJob(inv *invocation) *runner.Spec {
 	j := &runner.Spec{Grace: inv.Duration("grace"), Environ: inv.Environ, Out: inv.Printer}
+	j.Role = api.RoleWork
 	j.WaitForever = !inv.IsSet("wait")
 	j.ConnectWait = inv.Duration("connect-wait")
 	j.TTL = inv.Duration("ttl")
@@ -67,8 +69,7 @@ func connectWaitFlag() cmdline.Flag {
 	return cmdline.Flag{Name: "connect-wait", Kind: cmdline.Duration, Usage: "keep trying for `DURATION` while the agent or Redis is unavailable"}
 }
 
-// newLockJob returns the validated job of `peer lock` or `peer elect`. It also checks that COMMAND
-// exists, so that a typo is reported before the wait for the lock.
+// newLockJob returns the validated job of `peer lock` or `peer elect`.
 func newLockJob(inv *invocation) (*runner.Spec, error) {
 	j := newJob(inv)
 	j.Wait = inv.Duration("wait")
@@ -113,8 +114,8 @@ func splitAtDashes(inv *invocation, argName, argPhrase string) (word string, arg
 }
 
 // validateJob validates --slots, --connect-wait, --ttl and --grace, sets the default of --grace, and
-// finds COMMAND.
-func validateJob(inv *invocation, j *runner.Spec) (err error) {
+// finds COMMAND. If that fails, it sets StartErr.
+func validateJob(inv *invocation, j *runner.Spec) error {
 	switch {
 	case inv.IsSet("slots") && j.Slots < 1:
 		return exit.Usagef("--slots %d: want 1 or more", j.Slots)
@@ -130,8 +131,8 @@ func validateJob(inv *invocation, j *runner.Spec) (err error) {
 		return exit.Usagef("--grace %v: want at most half of --ttl, which is %v, to leave time for renewing the lock", j.Grace, j.TTL/2)
 	}
 	j.Command = filepath.Base(j.Args[0])
-	j.Path, err = findCommand(inv, j.Args[0])
-	return err
+	j.Path, j.StartErr = findCommand(inv, j.Args[0])
+	return nil
 }
 
 // findCommand returns the path of COMMAND, which it searches as execvp(3) does.

@@ -20,6 +20,17 @@ const (
 	kindEnclosing               // not awaited, because the drain runs under it
 )
 
+// kindOf returns the kind of a hold of the lock name, as far as the hold itself shows it.
+func kindOf(name string, h api.LockHold) kind {
+	switch cmp.Or(h.Role, lockinfo.GuessRole(name, h.Command)) {
+	case api.RoleJob:
+		return kindJob
+	case api.RoleFixedLeader:
+		return kindFixedLeader
+	}
+	return kindWork
+}
+
 // A hold is a hold of the drained host under which work runs.
 type hold struct {
 	api.LockHold

@@ -5,21 +5,13 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 )
 
-// A hold does not say what it is for, so this file guesses its kind.
-
-// guessFromCommand returns kindWork unless the holder's command shows a leader that ignores drains.
-func guessFromCommand(h api.LockHold) kind {
-	if strings.HasPrefix(h.Command, lockinfo.StayingLeaderPrefix) {
-		return kindFixedLeader
-	}
-	return kindWork
-}
+// The holds of v0.18.0 have no role, so this file guesses their kind. lockinfo.GuessRole has the part that needs
+// no request.
 
 // guessFromOtherRecords asks the agent whether h, which looks like work, belongs to a leader or a job.
 func (w *Waiter) guessFromOtherRecords(ctx context.Context, name string, h hold) (kind, error) {

@@ -90,7 +90,7 @@ func (w *Waiter) hostsPartOf(l api.Lock) lock {
 	part := lock{name: l.Name, waiters: l.Waiters}
 	for _, h := range l.Holds() {
 		if h.Node == w.drain.Node && !h.Finished && !h.Released {
-			part.holds = append(part.holds, hold{h, guessFromCommand(h)})
+			part.holds = append(part.holds, hold{h, kindOf(l.Name, h)})
 		}
 	}
 	return part
@@ -104,9 +104,15 @@ func (w *Waiter) identifyHolders(ctx context.Context, locks []lock) (err error) 
 			continue
 		}
 		for i, h := range l.holds {
-			if l.name == w.cfg.Under || slices.Contains(enclosing, h.pid()) {
+			switch {
+			case l.name == w.cfg.Under || slices.Contains(enclosing, h.pid()):
 				l.holds[i].kind = kindEnclosing
-			} else if l.holds[i].kind, err = w.guessFromOtherRecords(ctx, l.name, h); err != nil {
+			case h.Role == api.RoleLeader: // no agent announces it, so it never learns of the drain
+				l.holds[i].kind = kindFixedLeader
+			case h.Role == "":
+				l.holds[i].kind, err = w.guessFromOtherRecords(ctx, l.name, h)
+			}
+			if err != nil {
 				return err
 			}
 		}

@@ -138,7 +138,7 @@ func (h *agentHold) declineOffer(ctx context.Context) {
 func (h *agentHold) extend(e api.HoldEvent) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.renewErr = reasonError(e.Reason)
+	h.renewErr = delayOf(e)
 	if e.Reason == api.ReasonNoAgent {
 		h.renewErr = ErrAgentAway
 	}

@@ -27,6 +27,7 @@ type Request struct {
 	Slots       int    // the maximum number of holders of a semaphore, or 0
 	Shared      bool   // the lock allows any number of holders
 	Command     string // shown as the holder of the lock
+	Role        api.Role
 	Node        string // the member's name, shown in the lock's queue; empty for the default
 }
 
@@ -48,8 +49,13 @@ type Locker interface {
 	// Node returns the name under which this host holds locks.
 	Node(ctx context.Context) (string, error)
 	elector.Publisher
-	// RecordRun records in the history that a run begins under held, and when the next is overdue.
-	RecordRun(held Hold, kind lockclient.RunKind, expect schedule.Expectation) *recorder.Run
+	// ReadJob returns the record of the job name, and the holder of its lock. It may return ErrNoJobRecords.
+	ReadJob(ctx context.Context, name string) (api.JobState, error)
+	// WriteJob replaces that record. It fails with an *api.Problem of kind KindLockLost if u.Fence is out of date.
+	WriteJob(ctx context.Context, name string, u api.JobUpdate) error
+	// RecordRun records in the history that a run begins under held, and when the next is overdue. role is as in
+	// api.RunReport.
+	RecordRun(held Hold, kind lockclient.RunKind, expect schedule.Expectation, role api.Role) *recorder.Run
 	// Runs returns the recorded runs of the lock name.
 	Runs(ctx context.Context, name string) ([]api.Run, error)
 	// ConfirmHistory returns recorder.ErrNoHistory if runs are not recorded. Call it only if a run
@@ -112,6 +118,9 @@ type Connector interface {
 	// from settings that may be meant for another one.
 	InheritsMajority() bool
 }
+
+// ErrNoJobRecords means that the agent is too old to keep the records of jobs.
+var ErrNoJobRecords = errors.New("this host's agent keeps no records of jobs; upgrade and restart it")
 
 // ErrAgentAway is the RenewErr of a lock that is waiting for the agent to restart.
 var ErrAgentAway = errors.New(api.ReasonNoAgent)

@@ -55,7 +55,7 @@ func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 		o.Waiting(w.Position, w.Holder)
 	})
 	onRetry := lockclient.OnRetry(func(err error) { o.Retrying(l.explain(err)) })
-	opts := append(lockinfo.SharingOptions(r.Slots, r.Shared), onWait, onRetry)
+	opts := append(lockinfo.SharingOptions(r.Slots, r.Shared), onWait, onRetry, lockclient.WithRole(lockclient.Role(r.Role)))
 	if r.Node != "" {
 		opts = append(opts, lockclient.WithNode(r.Node))
 	}
@@ -93,8 +93,8 @@ func (l redisLocker) Publish(ctx context.Context, name, node, text string, slots
 	return entry, l.explain(err)
 }
 
-func (l redisLocker) RecordRun(held Hold, kind lockclient.RunKind, expect schedule.Expectation) *recorder.Run {
-	return l.history.Begin(kind, recorder.ToRedis(l.client, held.Name(), "", held.Fence()).Expecting(expect))
+func (l redisLocker) RecordRun(held Hold, kind lockclient.RunKind, expect schedule.Expectation, role api.Role) *recorder.Run {
+	return l.history.Begin(kind, recorder.ToRedis(l.client, held.Name(), "", held.Fence()).Expecting(expect).InRole(role))
 }
 
 func (l redisLocker) Runs(ctx context.Context, name string) ([]api.Run, error) {

@@ -94,3 +94,21 @@ func RepeatRelease(ctx context.Context, held Hold) {
 		_ = h.client.Release(ctx, h.apiLease())
 	}
 }
+
+// KeepAtLeast stores the minimum hold time d of held in Redis, unless ctx ends first.
+func KeepAtLeast(ctx context.Context, held Hold, d time.Duration) error {
+	stored := make(chan error, 1)
+	go func() { stored <- held.AtLeast(d) }() // returns at the latest when the lock ends
+	select {
+	case err := <-stored:
+		return err
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}
+
+// Withdraw releases held in spite of its minimum hold time.
+func Withdraw(locks Locker, held Hold) {
+	retry.WaitAtMost(ReleaseTimeout, func() { _ = held.AtLeast(0) })
+	_ = locks.Release(held)
+}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/internal/app/lockinfo"
@@ -53,7 +54,7 @@ func (a *Attempt) Acquire(ctx context.Context, sigs <-chan os.Signal) (locker.Ho
 	go func() {
 		defer close(leftQueue)
 		if o := <-done; o.lock != nil { // the lock was granted at the same time
-			a.releaseUnused(o.lock)
+			a.releaseUnused(o.lock, nil)
 		}
 	}()
 	select {
@@ -68,19 +69,15 @@ func (a *Attempt) Acquire(ctx context.Context, sigs <-chan os.Signal) (locker.Ho
 func (a *Attempt) requestUntilSettled(ctx context.Context) (locker.Hold, error) {
 	w := a.newLockWait()
 	defer w.stop()
-	for refusals := 0; ; {
+	for {
 		held, err := a.requestOnce(ctx, w)
 		if err == nil {
 			return held, nil
 		}
 		pause, err := w.pauseAfter(err)
-		if refusal, isHeld := errors.AsType[*lockclient.HeldError](err); isHeld {
-			refusals++
-			err = a.judgeRefusal(ctx, refusal, w.wasInterrupted(), refusals)
-			w.startOver()
-		}
-		if errors.Is(err, errOutcomeUnknown) {
-			pause, err = w.pauseInOutage(err)
+		refusal, isHeld := errors.AsType[*lockclient.HeldError](err)
+		if isHeld && w.wasInterrupted() && a.isOwnAbandonedGrant(ctx, refusal.Holder) {
+			err = errAbandonedGrant
 		}
 		if err != nil {
 			return nil, err
@@ -91,71 +88,62 @@ func (a *Attempt) requestUntilSettled(ctx context.Context) (locker.Hold, error) 
 	}
 }
 
-// requestOnce makes one request for the lock, and stores its minimum hold time and a job's record.
+// requestOnce makes one request for the lock, within the Attempt's Steps.
 func (a *Attempt) requestOnce(ctx context.Context, w *lockWait) (held locker.Hold, err error) {
 	if a.locks == nil {
 		if a.locks, err = a.openLocks(); err != nil {
 			return nil, err
 		}
 	}
-	if due, ok := a.spec.dueTime(); ok {
-		return a.acquireFor(ctx, due, w)
-	}
-	held, err = a.locks.Acquire(ctx, w.nextRequest(), w)
-	if err != nil || a.spec.MinHold == 0 {
+	err = a.steps.Request(ctx, a.locks, func() (_ locker.Hold, err error) {
+		held, err = a.acquireAndKeep(ctx, w)
 		return held, err
+	})
+	if err != nil && held != nil {
+		a.releaseUnused(held, nil)
+		return nil, err
+	}
+	return held, err
+}
+
+// acquireAndKeep asks for the lock, and stores its minimum hold time.
+func (a *Attempt) acquireAndKeep(ctx context.Context, w *lockWait) (locker.Hold, error) {
+	held, err := a.locks.Acquire(ctx, w.nextRequest(), w)
+	if err != nil {
+		return nil, err
+	}
+	if a.spec.MinHold == 0 || a.spec.StartErr != nil {
+		return held, nil
 	}
 	if err := a.refuseRepeat(ctx, held); err != nil {
 		return nil, a.releaseLate(held, err)
 	}
-	if err := keepAtLeast(ctx, held, a.spec.MinHold); err != nil {
-		a.releaseUnused(held)
-		return nil, a.spec.notStoredError(err)
-	}
-	if a.spec.IsJob {
-		a.recordStart(ctx, held)
+	if err := locker.KeepAtLeast(ctx, held, a.spec.MinHold); err != nil {
+		locker.Withdraw(a.locks, held)
+		return nil, a.spec.NotStoredError(err)
 	}
 	return held, nil
 }
 
-// keepAtLeast stores the minimum hold time d of held in Redis, unless ctx ends first.
-func keepAtLeast(ctx context.Context, held locker.Hold, d time.Duration) error {
-	stored := make(chan error, 1)
-	go func() { stored <- held.AtLeast(d) }() // returns at the latest when the lock ends
-	select {
-	case err := <-stored:
-		return err
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
-}
-
-// notStoredError returns the error for a failure of keepAtLeast.
-func (s *Spec) notStoredError(err error) error {
+// NotStoredError returns the error for a failure to store what keeps COMMAND from running again. Acquire retries it.
+func (s *Spec) NotStoredError(err error) error {
 	code := exit.Unavailable
 	if u, ok := lockinfo.UnavailableOf(err); ok {
 		code = exit.CodeOfRedis(u)
 	}
-	return exit.WithCode(code, fmt.Errorf("%s: %w: %w", s.Out.Name, errMinHoldNotStored, err))
+	return exit.WithCode(code, fmt.Errorf("%s: %w: %w", s.Out.Name, ErrNotStored, err))
 }
 
-var errMinHoldNotStored = errors.New("COMMAND was not started, because the time for which it must not run again could not be stored")
+// ErrNotStored is in the errors of NotStoredError. Redis may have stored that time all the same.
+var ErrNotStored = errors.New("COMMAND was not started, because the time for which it must not run again could not be stored")
 
-// releaseUnused frees a lock under which COMMAND has not run, so that another host can run it.
-func (a *Attempt) releaseUnused(held locker.Hold) {
-	if a.record != nil {
-		a.withdraw(a.record.hold)
-		a.record = nil
-	}
+// releaseUnused frees a lock under which COMMAND has not run, so that another host can run it. report is as in
+// Steps.Unused.
+func (a *Attempt) releaseUnused(held locker.Hold, report *api.RunReport) {
+	a.steps.Unused(report)
 	if a.spec.MinHold > 0 {
-		a.withdraw(held)
+		locker.Withdraw(a.locks, held)
 	} else {
 		_ = a.locks.Release(held)
 	}
-}
-
-// withdraw releases held in spite of its minimum hold time.
-func (a *Attempt) withdraw(held locker.Hold) {
-	retry.WaitAtMost(locker.ReleaseTimeout, func() { _ = held.AtLeast(0) })
-	_ = a.locks.Release(held)
 }

@@ -38,7 +38,7 @@ type Attempt struct {
 
 	openLocks func() (locker.Locker, error) // supplies locks if that is nil; it may have to wait for the agent
 
-	record *jobRecord // of the run under the current hold; nil unless this is `peer job`
+	steps Steps
 
 	// keepsLockAfter reports whether Run leaves the lock held after it has ended with err. It may be nil.
 	keepsLockAfter func(err error) bool
@@ -72,7 +72,7 @@ func newAttempt(spec *Spec, locks locker.Locker, o attemptOptions) *Attempt {
 	if o.guards == nil {
 		o.guards = new(guardProcesses)
 	}
-	return &Attempt{spec: spec, request: request, role: o.role, locks: locks, guards: o.guards, systemd: o.systemd, streams: o.streams}
+	return &Attempt{spec: spec, request: request, role: o.role, locks: locks, guards: o.guards, systemd: o.systemd, streams: o.streams, steps: plainSteps{}}
 }
 
 // flushOutput waits until the prefixed output of COMMAND is written.

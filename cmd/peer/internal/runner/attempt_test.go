@@ -83,7 +83,7 @@ func (s *stage) Release(locker.Hold) error {
 	return nil
 }
 
-func (s *stage) RecordRun(_ locker.Hold, kind lockclient.RunKind, _ schedule.Expectation) *recorder.Run {
+func (s *stage) RecordRun(_ locker.Hold, kind lockclient.RunKind, _ schedule.Expectation, _ api.Role) *recorder.Run {
 	return s.history.Begin(kind, func(_ context.Context, r api.RunReport) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -39,7 +39,7 @@ func TestConnectWaitOptionLimitsRetriesWhileRedisIsDown(t *testing.T) {
 	held := &lockclient.HeldError{Name: "demo"}
 	paused := &lockclient.UnavailableError{Cause: lockclient.CauseNewPrimary, Err: errors.New("wait")}
 	lagging := &lockclient.UnavailableError{Cause: lockclient.CauseReadOnly, Err: lockclient.ErrNotReplicated}
-	unstored := exit.WithCode(exit.Unavailable, errMinHoldNotStored)
+	unstored := exit.WithCode(exit.Unavailable, ErrNotStored)
 	// until makes the locker return first until d has elapsed, and second after that.
 	until := func(d time.Duration, first, second error) func(time.Duration, locker.Observer) error {
 		return func(elapsed time.Duration, _ locker.Observer) error {

@@ -33,7 +33,12 @@ const yieldInterval = 40 * time.Millisecond
 func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectOptions) error {
 	sigs := catchSignals(o.OnHUP)
 	spec.unignoreStopSignal()
+	spec.Role = api.RoleLeader
+	if o.Shards > 0 {
+		spec.Role = api.RoleShard
+	}
 	if o.IgnoresDrain {
+		spec.Role = api.RoleFixedLeader
 		spec.Command = lockinfo.StayingLeaderPrefix + spec.Command
 	}
 	var prefixer *prefixer

@@ -36,7 +36,7 @@ func (d *holderDoubt) recordFailure(err error) {
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); ok && u.Cause == lockclient.CauseReadOnly {
 		d.lackedMajority = true
 	}
-	if errors.Is(err, errMinHoldNotStored) {
+	if errors.Is(err, ErrNotStored) {
 		d.unstored = err
 	}
 }

@@ -50,13 +50,19 @@ func (a *Attempt) refuseRepeat(ctx context.Context, held locker.Hold) error {
 		return exit.WithCode(exit.Unavailable, fmt.Errorf("%w, and another host may have run it (%w): choose a --connect-wait below --at-least", reason, err))
 	case missed == nil:
 		return nil
-	case s.IsJob && hasFailed(*missed):
-		return a.failedRunError(missed.Node, missed)
 	case s.TimeoutExitCode == exit.OK && !output.IsTerminal(s.Out.Stderr):
-		return errors.Join(exit.WithCode(exit.OK, nil), errLate) // a message would make cron send a mail
+		return &MissedRunError{errors.Join(exit.WithCode(exit.OK, nil), errLate), *missed} // a message would make cron send a mail
 	}
-	return exit.WithCode(s.TimeoutExitCode, fmt.Errorf("%w, and %s has run it meanwhile", reason, missed.Node))
+	return &MissedRunError{exit.WithCode(s.TimeoutExitCode, fmt.Errorf("%w, and %s has run it meanwhile", reason, missed.Node)), *missed}
 }
+
+// A MissedRunError means that the lock was granted so late that it would have repeated Run.
+type MissedRunError struct {
+	error
+	Run api.Run
+}
+
+func (e *MissedRunError) Unwrap() error { return e.error }
 
 // releaseLate releases held, which refuseRepeat has refused, and returns the error to end with. A skip is no
 // success if the lock stays taken, because all hosts may then skip the next run too.

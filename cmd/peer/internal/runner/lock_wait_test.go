@@ -118,34 +118,3 @@ func TestAgentAndRedisShareOneConnectWait(t *testing.T) {
 		}
 	})
 }
-
-// A flakyLocker finds the lock held by another host, but cannot read it during an outage.
-type flakyLocker struct {
-	historyLocker
-	outage time.Duration
-}
-
-func (l flakyLocker) Inspect(_ context.Context, name string) (api.Lock, error) {
-	if time.Since(l.began) < l.outage {
-		return api.Lock{}, &lockclient.UnavailableError{Cause: lockclient.CauseRefused, Err: io.EOF}
-	}
-	if name != "demo" {
-		return api.Lock{}, nil
-	}
-	return api.Lock{Holder: &api.LockHolder{Node: "b"}}, nil
-}
-
-func TestJobOutlastsAnOutageWhileItJudgesItsSkip(t *testing.T) {
-	for outage, want := range map[time.Duration]int{20 * time.Second: exit.OK, time.Hour: exit.Unavailable} {
-		synctest.Test(t, func(t *testing.T) {
-			held := func(time.Duration, locker.Observer) error { return &lockclient.HeldError{} }
-			locks := flakyLocker{historyLocker{scriptedLocker: scriptedLocker{began: time.Now(), answer: held}}, outage}
-			spec := &Spec{Request: locker.Request{Name: "demo"}, IsJob: true, MinHold: time.Hour, ConnectWait: time.Minute, Out: &output.Printer{Stderr: io.Discard}}
-			_, err := NewAttempt(spec, locks).Acquire(t.Context(), nil)
-			took := time.Since(locks.began)
-			if code, _ := exit.CodeOf(err); code != want || took < min(outage, time.Minute) {
-				t.Errorf("with an outage of %v: Acquire = %v with status %d after %v, want %d after the outage or --connect-wait", outage, err, code, took, want)
-			}
-		})
-	}
-}

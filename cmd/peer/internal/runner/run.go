@@ -24,6 +24,7 @@ import (
 // process. With the zero Control, COMMAND gets neither.
 type Control struct {
 	Env       []string         // variables that are added to the environment
+	Due       time.Time        // the scheduled time that the run stands for, or zero
 	Signals   <-chan os.Signal // signals to forward to COMMAND
 	OnStarted func()           // called once COMMAND has started
 	// Suspend is called when the terminal has stopped COMMAND with s. It must call warn and then
@@ -65,10 +66,15 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 	defer notifyEnded()
 	g, deadlines, err := a.startLocked(ctx, held, ctl)
 	if err != nil {
+		report := failedStartReport(ctx, err)
 		if a.role != roleShard && !stopErrorOf(err).Restart {
-			a.releaseUnused(held)
+			a.releaseUnused(held, report)
 		}
-		a.recordFailedStart(ctx, held, err)
+		if report != nil {
+			run := a.recordRun(held, ctl)
+			run.End(*report)
+			run.Submit()
+		}
 		return err
 	}
 	// The guard is the helper process that supervises COMMAND. It is dismissed only after the lock
@@ -79,7 +85,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 	if ctl.OnRunning != nil {
 		ctl.OnRunning(g.Exited())
 	}
-	run := a.recordRun(held)
+	run := a.recordRun(held, ctl)
 	defer run.Submit()
 	seen := a.supervise(ctx, held, deadlines, g, ctl)
 	res, gerr := g.Result()
@@ -100,13 +106,16 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 		report = a.spec.overranReport()
 	case endedByItself:
 		report = exitedReport(res, seen.forwarded, ctl)
+		if a.request.Role == api.RoleJob {
+			report = failIfCutOff(report)
+		}
 	}
 	if res.Interrupted && a.role == roleLeader { // the candidate exits, so nobody should miss it
 		report.StopCause = api.StopInterrupt
 	}
 	report.ForcedStop = forcedStop(res, seen.forwarded)
 	run.End(report)
-	a.recordEnd(ctx, report)
+	a.steps.Ended(report)
 	a.progress().showCleanup(res)
 	a.progress().showKill(res, seen)
 
@@ -190,6 +199,9 @@ func (e transientStartError) Unwrap() error { return e.error }
 // startLocked starts COMMAND under held. It also returns the deadlines that it passed to the guard:
 // when to stop COMMAND unless the lock is renewed.
 func (a *Attempt) startLocked(ctx context.Context, held locker.Hold, ctl Control) (guarded, lockclient.Deadlines, error) {
+	if a.spec.StartErr != nil {
+		return nil, lockclient.Deadlines{}, a.spec.StartErr
+	}
 	for end := time.Now().Add(startRetryWindow); ; retry.Sleep(ctx, startRetryInterval) {
 		held.TopUp(ctx)
 		deadlines := held.Deadlines(a.spec.Grace)

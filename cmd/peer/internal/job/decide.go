@@ -1,0 +1,305 @@
+package job
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/base/hint"
+)
+
+// A start is one `peer job` process that is not a run by hand.
+type start struct {
+	name     string
+	node     string
+	pid      int
+	program  string
+	command  api.JobCommand
+	schedule schedule.Schedule
+	due      schedule.Occurrence // zero with --at-least
+	minHold  time.Duration
+	began    time.Time
+	attempts int
+
+	isDrained bool
+	cannotRun bool // COMMAND is missing
+
+	hasRun       bool
+	mayHaveKept  bool      // its request to store --at-least has failed, but may have reached Redis
+	abandoned    []uint64  // the fences of this process's grants under which COMMAND has not started
+	failedFence  uint64    // of the last failed attempt that it has seen
+	failureFound time.Time // when it first saw that
+}
+
+// A view is what a start has read.
+type view struct {
+	api.JobState
+	// heldRun is what the history knows of a holder that is missing from the record. It may be nil.
+	heldRun *api.JobRun
+}
+
+type action int
+
+const (
+	run    action = iota // ask for the lock
+	wait                 // look again after a pause
+	skip                 // exit with 0, because the work is done or under way
+	fail                 // exit with 75
+	giveUp               // exit with 69
+)
+
+type decision struct {
+	action action
+	pause  time.Duration
+	reason string // completes "COMMAND did not run, because"
+}
+
+const (
+	// recordPoll is the pause while a holder is about to record its run, which takes a few round trips.
+	recordPoll = 50 * time.Millisecond
+	// oldRecordDelay is how long a holder of v0.18.0 gets for that. It has no role, so it may as well be a plain lock.
+	oldRecordDelay = time.Second
+	// A start is long after its time if more than half of the interval has passed, within these bounds. The lower one
+	// allows for the minute by which systemd's timers may be late.
+	minLateness = 90 * time.Second
+	maxLateness = 5 * time.Minute
+
+	timeLayout = "2006-01-02 15:04 MST"
+)
+
+func skipBecause(format string, args ...any) decision {
+	return decision{action: skip, reason: fmt.Sprintf(format, args...)}
+}
+
+func failBecause(format string, args ...any) decision {
+	return decision{action: fail, reason: fmt.Sprintf(format, args...)}
+}
+
+func (s *start) hasDue() bool { return !s.due.Time.IsZero() }
+
+// decide returns what s does at the time now. A skip is a success only if the work is done or under way.
+func (s *start) decide(v view, now time.Time) decision {
+	if taken := s.taken(v); taken != nil {
+		return s.decideTaken(v, *taken, now)
+	}
+	if other := s.takenInAnotherZone(v.Record); other != nil {
+		return failBecause("%s reads the schedule '%s' in the time zone %s, and has taken the run of %s, while this host reads it in %s; "+
+			"give all hosts one zone, or begin --expect with CRON_TZ=ZONE",
+			other.Node, s.schedule.Cron(), v.Record.TimeZone, other.Due.Format(timeLayout), s.schedule.ZoneName(now))
+	}
+	if v.Hold != nil && v.Hold.Since != nil { // a request tells more about another program's value
+		return s.decideHeld(v, *v.Hold)
+	}
+	if left := s.began.Add(s.headStartOfOthers(v.Record)).Sub(now); left > 0 {
+		return decision{action: wait, pause: min(left, s.pollInterval())}
+	}
+	return decision{action: run}
+}
+
+// taken returns the newest attempt of the start's scheduled time, or nil.
+func (s *start) taken(v view) *api.JobRun {
+	taken := takenRun(v.Record, s.due.Time)
+	if taken != nil && taken.Attempt == 1 && slices.Contains(s.abandoned, taken.Fence) {
+		return nil
+	}
+	return taken
+}
+
+func isRunning(v view, r api.JobRun) bool {
+	return r.Outcome == api.RunRunning && v.Hold != nil && v.Hold.Fence == r.Fence && !v.Hold.Released
+}
+
+// hasFailed reports whether taken has ended without success, and no run by hand has made up for it.
+func hasFailed(v view, taken api.JobRun) bool {
+	last := v.Record.Last
+	isMadeUp := last.ByHand && last.Fence > taken.Fence && succeeded(last)
+	return !isRunning(v, taken) && !succeeded(taken) && !isMadeUp
+}
+
+// observe notes when s first sees each failed attempt. The pause before a retry counts from then, because a run that has
+// vanished has no end.
+func (s *start) observe(v view, now time.Time) {
+	if taken := s.taken(v); taken != nil && hasFailed(v, *taken) && taken.Fence != s.failedFence {
+		s.failedFence = taken.Fence
+		s.failureFound = now
+	}
+}
+
+func (s *start) decideTaken(v view, taken api.JobRun, now time.Time) decision {
+	if other := s.otherCommand(taken); other != "" {
+		return s.nameClash(other, isRunning(v, taken))
+	}
+	awaitsOutcome := s.attempts > 1 && now.Before(s.due.Next) && !s.cannotRun
+	failed := hasFailed(v, taken)
+	switch {
+	case awaitsOutcome && isRunning(v, taken):
+		return decision{action: wait, pause: s.pollInterval()}
+	case awaitsOutcome && failed && taken.Attempt < s.attempts:
+		return s.decideRetry(v, taken, now)
+	case failed:
+		return s.failedRun(taken)
+	case s.isUnlisted(taken):
+		return failBecause("this host has already run %s for %s, the last time of the schedule '%s' in the time zone %s; "+
+			"make --expect match the times and the zone of the scheduler, or %s",
+			s.name, s.due.Time.Format(timeLayout), s.schedule.Cron(), s.schedule.ZoneName(now), s.howToRepeat())
+	}
+	return skipBecause("%s has taken the run of %s; %s", taken.Node, s.due.Time.Format(timeLayout), s.howToRepeat())
+}
+
+// decideRetry lets a host that has not tried go first, and the host that has just failed go last.
+func (s *start) decideRetry(v view, failed api.JobRun, now time.Time) decision {
+	delay := s.headStart()
+	switch {
+	case failed.Node == s.node:
+		delay = 2*delay + 2*s.pollInterval()
+	case slices.Contains(failed.Earlier, s.node) || s.isDrained:
+		delay *= 2
+	}
+	left := s.failureFound.Add(delay).Sub(now)
+	switch {
+	case v.Hold != nil:
+		return decision{action: wait, pause: s.pollInterval()}
+	case left > 0:
+		return decision{action: wait, pause: min(left, s.pollInterval())}
+	}
+	return decision{action: run}
+}
+
+// isUnlisted reports whether the scheduler has started s at a time that --expect does not list. On other hosts, such a
+// start may be a timer that catches up.
+func (s *start) isUnlisted(taken api.JobRun) bool {
+	ranHere := taken.Node == s.node || slices.Contains(taken.Earlier, s.node)
+	isLate := s.began.Sub(s.due.Time) > min(max(s.due.Interval()/2, minLateness), maxLateness)
+	return ranHere && isLate && !s.hasRun
+}
+
+// takenInAnotherZone returns the last run of the same expression if its interval overlaps that of s, or nil.
+func (s *start) takenInAnotherZone(record *api.JobRecord) *api.JobRun {
+	if record == nil || !s.hasDue() || len(record.Taken) == 0 || record.Schedule != s.schedule.Cron() {
+		return nil
+	}
+	last := &record.Taken[len(record.Taken)-1]
+	if !last.Due.Equal(s.due.Time) && last.Due.Before(s.due.Next) && s.due.Time.Before(last.Next) {
+		return last
+	}
+	return nil
+}
+
+// decideHeld decides for a lock that is held, but not by a recorded run of the start's scheduled time.
+func (s *start) decideHeld(v view, hold api.LockHold) decision {
+	age := v.Now.Sub(*hold.Since)
+	soon := decision{action: wait, pause: min(max(age/4, recordPoll), s.pollInterval())}
+	holder := v.heldRun
+	if v.Record != nil && v.Record.Last.Fence == hold.Fence {
+		holder = &v.Record.Last
+	}
+	isUnrecordedHere := holder == nil && hold.Node == s.node
+	isOwn := slices.Contains(s.abandoned, hold.Fence) || isUnrecordedHere && (hold.PID == s.pid || s.mayHaveKept)
+	// A holder that has been renewed is alive. A younger one may be a grant that its requester never got.
+	mayBeUnused := hold.Role == api.RoleJob && age < time.Duration(hold.TTLMS)*time.Millisecond
+	mayBeOldJob := hold.Role == "" && s.hasDue() && age < oldRecordDelay
+	switch {
+	case isOwn && hold.Released:
+		return decision{action: giveUp, reason: "an outage has left " + s.name + " taken for a run that never began; " + s.howToRepeat()}
+	case hold.Released:
+		return s.decideKept(v, hold, holder)
+	case isOwn, holder == nil && (mayBeUnused || mayBeOldJob):
+		return soon
+	case holder != nil && holder.Outcome != api.RunRunning && (s.hasDue() || holder.Attempt == 0): // its release is on the way
+		return soon
+	}
+	if other := s.otherHolder(hold, holder); other != "" {
+		return s.nameClash(other, true)
+	}
+	return skipBecause("%s is held by %s", s.name, describeHolder(hold))
+}
+
+// decideKept decides for a lock that only the --at-least of a finished run keeps. holder may be nil.
+func (s *start) decideKept(v view, hold api.LockHold, holder *api.JobRun) decision {
+	if other := s.otherHolder(hold, holder); other != "" {
+		return s.nameClash(other, false)
+	}
+	keptUntil := v.Now.Add(time.Duration(hold.ExpiresInMS) * time.Millisecond)
+	due, hasTimes := s.schedule.OccurrenceAt(*hold.Since)
+	unlock := hint.Command("peer unlock --force %s", s.name)
+	switch {
+	case hasTimes && keptUntil.After(due.Next):
+		return failBecause("the --at-least of a finished run on %s keeps %s beyond the scheduled time %s; leave --at-least out, and free the lock with %s",
+			hold.Node, s.name, due.Next.Format(timeLayout), unlock)
+	case holder != nil && !succeeded(*holder):
+		return s.failedRun(*holder)
+	}
+	return skipBecause("--at-least keeps %s for an earlier run on %s, which has finished; to allow another run now, use %s", s.name, hold.Node, unlock)
+}
+
+// otherHolder is otherCommand for a hold. holder may be nil.
+func (s *start) otherHolder(hold api.LockHold, holder *api.JobRun) string {
+	isRecorded := holder != nil && (holder.ByHand || holder.Command.Exact != "")
+	switch {
+	case isRecorded:
+		return s.otherCommand(*holder)
+	case hold.Node == s.node && hold.Command != s.program:
+		return "another command on this host"
+	}
+	return ""
+}
+
+func describeHolder(hold api.LockHold) string {
+	return fmt.Sprintf("%s (pid %d, %s)", hold.Node, hold.PID, hold.Command)
+}
+
+// headStart is how long a host lets a better one go first.
+func (s *start) headStart() time.Duration {
+	if s.hasDue() {
+		return min(s.due.Interval()/6, maxHeadStart)
+	}
+	return min(s.minHold/3, maxHeadStart)
+}
+
+func (s *start) pollInterval() time.Duration { return max(s.headStart()/10, recordPoll) }
+
+// headStartOfOthers returns how long after its start s leaves a free lock to the other hosts. If the job has failed on
+// all of them, the host with the oldest failure goes first.
+func (s *start) headStartOfOthers(record *api.JobRecord) time.Duration {
+	switch {
+	case s.isDrained || s.cannotRun:
+		return s.headStart()
+	case record == nil || len(record.Failers) == 0:
+		return 0
+	}
+	rank := slices.Index(record.Failers, s.node) + 1
+	// The share stays below that of a drained host, which may be about to go down.
+	return s.headStart() * time.Duration(rank) / time.Duration(len(record.Failers)+1)
+}
+
+func (s *start) nameClash(other string, isRunning bool) decision {
+	fix := "give each job its own name"
+	if !isRunning {
+		fix += "; that run has ended, so " + s.howToRepeat()
+	}
+	return failBecause("%s has taken the name %s; %s", other, s.name, fix)
+}
+
+func (s *start) failedRun(r api.JobRun) decision {
+	return failBecause("the run of %s on %s %s, and no host repeats it; %s", s.name, r.Node, describeFailure(r), s.howToRepeat())
+}
+
+// describeFailure completes "the run …".
+func describeFailure(r api.JobRun) string {
+	switch {
+	case r.Reason != "":
+		return "was cut off (" + r.Reason + ")"
+	case r.Outcome == api.RunExited:
+		return fmt.Sprint("ended with status ", r.ExitCode)
+	}
+	return "has failed or was cut off"
+}
+
+func (s *start) howToRepeat() string {
+	if s.hasDue() {
+		return "to run it now, use " + hint.Command("peer job --now %s -- COMMAND", s.name)
+	}
+	return "to allow another run now, use " + hint.Command("peer unlock --force %s", s.name)
+}

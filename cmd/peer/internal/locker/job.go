@@ -1,0 +1,49 @@
+//go:build unix
+
+package locker
+
+import (
+	"context"
+	"errors"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+)
+
+func (l redisLocker) ReadJob(ctx context.Context, name string) (api.JobState, error) {
+	state, err := lockinfo.ReadJob(ctx, l.client, name)
+	if err == nil {
+		state.Node, err = l.Node(ctx)
+	}
+	return state, err
+}
+
+func (l redisLocker) WriteJob(ctx context.Context, name string, u api.JobUpdate) error {
+	return lockinfo.WriteJob(ctx, l.client, name, u)
+}
+
+func (a agentLocker) ReadJob(ctx context.Context, name string) (api.JobState, error) {
+	client, err := a.client()
+	if err != nil {
+		return api.JobState{}, err
+	}
+	defer client.Close()
+	state, err := client.JobState(ctx, name)
+	return state, convertJobError(client, err)
+}
+
+func (a agentLocker) WriteJob(ctx context.Context, name string, u api.JobUpdate) error {
+	client, err := a.client()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return convertJobError(client, client.UpdateJob(ctx, name, u))
+}
+
+func convertJobError(client *api.Client, err error) error {
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindNotFound {
+		return ErrNoJobRecords
+	}
+	return convertError(Request{}, &agentHold{client: client}, err)
+}
