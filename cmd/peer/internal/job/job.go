@@ -250,7 +250,7 @@ func (j *job) useTTL(ttl time.Duration) {
 // begin records the run that is about to start under held.
 func (j *job) begin(ctx context.Context, held locker.Hold, v view) (err error) {
 	g := &grant{before: recordOf(v.JobState), run: api.JobRun{
-		Due: j.due.Time, Next: j.due.Next, ByHand: j.options.ByHand, Attempt: 1, Attempts: j.attempts,
+		Due: j.due.Time.UTC(), Next: j.due.Next.UTC(), ByHand: j.options.ByHand, Attempt: 1, Attempts: j.attempts,
 		Node: j.node, Fence: held.Fence(), FirstFence: held.Fence(), Outcome: api.RunRunning, Command: j.command,
 	}}
 	if failed := j.taken(v); failed != nil {

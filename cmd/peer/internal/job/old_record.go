@@ -110,8 +110,8 @@ func (j *job) addExpiredRecord(ctx context.Context, state api.JobState) api.JobS
 }
 
 func (j *job) withOldRun(state api.JobState, run api.JobRun) api.JobState {
-	run.Due = j.due.Time
-	run.Next = j.due.Next
+	run.Due = j.due.Time.UTC()
+	run.Next = j.due.Next.UTC()
 	state.Record = new(withTaken(recordOf(state), run))
 	return state
 }
