@@ -47,7 +47,7 @@ func TestCancellingAJobsContextStopsOnlyThatJob(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer locks.Close()
-			attempt := runner.NewAttempt(j, locks)
+			attempt := runner.NewAttempt(j, locks, runner.AttemptOptions{})
 			defer attempt.Close()
 			held, err := attempt.Acquire(ctx, nil)
 			if err != nil {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
+	"github.com/peerhq/peer/cmd/peer/internal/elect"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	healthcheck "github.com/peerhq/peer/internal/app/checks"
@@ -121,7 +122,7 @@ func runElect(inv *invocation) error {
 	if job.StartErr != nil {
 		return job.StartErr
 	}
-	opts := runner.ElectOptions{Restart: inv.Bool("restart"), Shards: inv.Int("shards")}
+	opts := elect.Options{Restart: inv.Bool("restart"), Shards: inv.Int("shards")}
 	opts.IgnoresDrain = inv.IsSet("yield-on-drain") && !inv.Bool("yield-on-drain")
 	opts.Priority = inv.Int("priority")
 	opts.PrefixOutput = inv.Bool("prefix-output")
@@ -170,7 +171,7 @@ func runElect(inv *invocation) error {
 		interval := elector.CheckInterval(inv.Duration("check-interval"), inv.Duration("failover-after"))
 		opts.Service.CheckIntervalMS = interval.Milliseconds()
 	}
-	err = runner.Elect(inv, inv.locator, job, opts)
+	err = elect.Run(inv, inv.locator, job, opts)
 	if exitErr, ok := errors.AsType[*exit.Error](err); ok && exitErr.Signal == syscall.SIGHUP && opts.OnHUP == "" {
 		inv.Note("stopping on SIGHUP; to reload instead, use --on-hup forward or --on-hup restart")
 	}

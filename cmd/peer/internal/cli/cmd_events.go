@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/cmd/peer/internal/runner"
+	"github.com/peerhq/peer/cmd/peer/internal/watch"
 	"github.com/peerhq/peer/internal/app/retain"
 )
 
@@ -78,13 +78,13 @@ func runEvents(inv *invocation) error {
 	if !inv.IsSet("since") && last > recentEvents {
 		since.Seq = last - recentEvents
 		if !slices.Contains([]string{"json", "jsonl", "template", "name"}, f.Kind) {
-			if err := printHiddenEvents(inv, c, f, runner.LastEventID(status)); err != nil {
+			if err := printHiddenEvents(inv, c, f, watch.LastEventID(status)); err != nil {
 				return err
 			}
 		}
 	}
 	if inv.Bool("no-follow") {
-		sameAgentRun := since.Instance == "" || since.Instance == runner.LastEventID(status).Instance
+		sameAgentRun := since.Instance == "" || since.Instance == watch.LastEventID(status).Instance
 		if sameAgentRun && since.Seq == last {
 			return nil
 		}

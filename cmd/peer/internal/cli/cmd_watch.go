@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/cmd/peer/internal/runner"
+	"github.com/peerhq/peer/cmd/peer/internal/watch"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -83,7 +83,7 @@ func runWatch(inv *invocation) error {
 	job := newJob(inv)
 	job.Name = inv.Flag("lock")
 	job.TimeoutExitCode = exit.Timeout
-	opts := runner.WatchOptions{
+	opts := watch.Options{
 		Members: inv.Bool("members"), Splay: inv.Duration("splay"), Once: inv.Bool("once"), Reply: inv.Bool("reply"),
 		Query:  api.ServicesQuery{Eligible: !inv.Bool("all"), Tag: inv.Flag("tag")},
 		Events: slices.Compact(slices.Sorted(slices.Values(inv.List("event")))), Attempts: inv.Int("attempts"),
@@ -137,5 +137,5 @@ func runWatch(inv *invocation) error {
 	if job.StartErr != nil {
 		return job.StartErr
 	}
-	return runner.Watch(inv, inv.locator, job, opts)
+	return watch.Run(inv, inv.locator, job, opts)
 }

@@ -17,9 +17,9 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// leaveQueueTimeout bounds the removal of this process from the lock's queue after a signal. Giving
+// LeaveQueueTimeout bounds the removal of this process from the lock's queue after a signal. Giving
 // up is safe, because a dead waiter does not block the waiters behind it.
-var leaveQueueTimeout = exit.MaxDelay(500 * time.Millisecond)
+var LeaveQueueTimeout = exit.MaxDelay(500 * time.Millisecond)
 
 // Acquire waits until it gets the lock, a signal asks this process to exit, or --wait has elapsed.
 // On success, Redis has already stored the minimum hold time (--at-least), before which the lock is
@@ -40,11 +40,11 @@ func (a *Attempt) Acquire(ctx context.Context, sigs <-chan os.Signal) (locker.Ho
 	for interrupted == nil {
 		select {
 		case o := <-done:
-			return o.lock, a.spec.acquireError(a.request.Name, o.err)
+			return o.lock, a.spec.AcquireError(a.request.Name, o.err)
 		case <-ctx.Done():
-			interrupted = a.spec.acquireError(a.request.Name, context.Cause(ctx))
+			interrupted = a.spec.AcquireError(a.request.Name, context.Cause(ctx))
 		case s := <-sigs:
-			if handleIdleSignal(s) {
+			if HandleIdleSignal(s) {
 				interrupted = exit.BySignal(s)
 			}
 		}
@@ -60,7 +60,7 @@ func (a *Attempt) Acquire(ctx context.Context, sigs <-chan os.Signal) (locker.Ho
 	select {
 	case <-leftQueue:
 	case <-sigs:
-	case <-time.After(leaveQueueTimeout):
+	case <-time.After(LeaveQueueTimeout):
 	}
 	return nil, interrupted
 }

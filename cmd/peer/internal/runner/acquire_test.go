@@ -32,7 +32,7 @@ func TestSignalEndsTheWaitEvenIfRedisHangs(t *testing.T) {
 		sigs := make(chan os.Signal, 1)
 		sigs <- syscall.SIGTERM
 		began := time.Now()
-		_, err := NewAttempt(new(Spec), unresponsiveLocker{answer: t.Context().Done()}).Acquire(t.Context(), sigs)
+		_, err := NewAttempt(new(Spec), unresponsiveLocker{answer: t.Context().Done()}, AttemptOptions{}).Acquire(t.Context(), sigs)
 		code, _ := exit.CodeOf(err)
 		if took := time.Since(began); code != 143 || took != 500*time.Millisecond {
 			t.Errorf("exit status %d after %v, want 143 after 500ms", code, took)

@@ -4,25 +4,16 @@ package runner
 
 import (
 	"cmp"
-	"context"
 	"os"
 	"slices"
 	"syscall"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/sdnotify"
 	"github.com/peerhq/peer/lockclient"
-)
-
-// A role is what a lock is held for.
-type role int
-
-const (
-	roleJob role = iota
-	roleLeader
-	roleShard // its lock outlasts a run
 )
 
 // An Attempt is one wait for a lock, and the runs of COMMAND under that hold. Its caller must call
@@ -30,59 +21,58 @@ const (
 type Attempt struct {
 	spec    *Spec
 	request locker.Request // that of spec, for the lock and the member of this attempt
-	role    role
-	locks   locker.Locker // not used if COMMAND runs without a lock
+	locks   locker.Locker  // not used if COMMAND runs without a lock
 	guards  guardStarter
 	systemd *sdnotify.Unit // nil unless `peer elect` runs under systemd
-	streams streams
+	streams Streams
 
 	openLocks func() (locker.Locker, error) // supplies locks if that is nil; it may have to wait for the agent
 
 	steps Steps
 
-	// keepsLockAfter reports whether Run leaves the lock held after it has ended with err. It may be nil.
-	keepsLockAfter func(err error) bool
+	// KeepsLockAfter reports whether Run leaves the lock held after it has ended with err. It may be nil.
+	KeepsLockAfter func(err error) bool
 }
 
-// streams are the standard files of COMMAND. It inherits those that are nil.
-type streams struct {
-	stdin    *os.File
-	output   *os.File        // standard output and error
-	prefixed *prefixedOutput // if set, replaces output
+// Streams are the standard files of COMMAND. It inherits those that are nil.
+type Streams struct {
+	Stdin  *os.File
+	Output *os.File // standard output and error
+	// OpenOutput replaces Output if it is set. It is called for each guard, which may be started in advance.
+	OpenOutput func() (stdout, stderr *os.File, err error)
 }
 
-// NewAttempt returns an Attempt of a job that gets the lock of spec from locks.
-func NewAttempt(spec *Spec, locks locker.Locker) *Attempt {
-	return newAttempt(spec, locks, attemptOptions{})
-}
-
-// attemptOptions say how an Attempt differs from that of `peer lock`.
-type attemptOptions struct {
-	lock, node string // default: those of the Spec
-	role       role
-	systemd    *sdnotify.Unit
-	streams    streams
+// AttemptOptions say how an Attempt differs from that of `peer lock`.
+type AttemptOptions struct {
+	Lock, Node string // default: those of the Spec
+	Systemd    *sdnotify.Unit
+	Streams    Streams
 	guards     guardStarter // default: real processes
 }
 
-func newAttempt(spec *Spec, locks locker.Locker, o attemptOptions) *Attempt {
+// NewAttempt returns an Attempt that gets the lock of spec from locks.
+func NewAttempt(spec *Spec, locks locker.Locker, o AttemptOptions) *Attempt {
 	request := spec.Request
-	request.Name = cmp.Or(o.lock, request.Name)
-	request.Node = cmp.Or(o.node, request.Node)
+	request.Name = cmp.Or(o.Lock, request.Name)
+	request.Node = cmp.Or(o.Node, request.Node)
 	if o.guards == nil {
 		o.guards = new(guardProcesses)
 	}
-	return &Attempt{spec: spec, request: request, role: o.role, locks: locks, guards: o.guards, systemd: o.systemd, streams: o.streams, steps: plainSteps{}}
+	return &Attempt{spec: spec, request: request, locks: locks, guards: o.guards, systemd: o.Systemd, streams: o.Streams, steps: plainSteps{}}
 }
 
-// flushOutput waits until the prefixed output of COMMAND is written.
-func (a *Attempt) flushOutput(ctx context.Context) { a.streams.prefixed.flush(ctx) }
+// isShard reports whether the lock outlasts a run.
+func (a *Attempt) isShard() bool { return a.request.Role == api.RoleShard }
+
+func (a *Attempt) isLeader() bool {
+	return a.request.Role == api.RoleLeader || a.request.Role == api.RoleFixedLeader
+}
+
+// isElected reports whether another host takes the work over when the run ends.
+func (a *Attempt) isElected() bool { return a.isLeader() || a.isShard() }
 
 // Close ends the guard that Acquire has started in advance, unless Run has used it.
-func (a *Attempt) Close() {
-	a.guards.Close()
-	a.streams.prefixed.shutdown()
-}
+func (a *Attempt) Close() { a.guards.Close() }
 
 // A guardStarter starts COMMAND under a guard, the helper process that supervises it.
 type guardStarter interface {
@@ -123,11 +113,11 @@ func (p *guardProcesses) Start(cfg guard.Config) (guarded, error) {
 // With tie, the lock is released once this process, the guard and COMMAND have all ended.
 func (a *Attempt) guardConfig(title string, tie locker.Tie) (cfg guard.Config, err error) {
 	cfg = guard.Config{
-		Title: title, Env: a.systemd.Environ(a.spec.Environ).ForChild(), Stdin: a.streams.stdin, Output: a.streams.output,
+		Title: title, Env: a.systemd.Environ(a.spec.Environ).ForChild(), Stdin: a.streams.Stdin, Output: a.streams.Output,
 		Hold: tie.Handle, Conn: tie.Conn,
 	}
-	if a.streams.prefixed != nil {
-		cfg.Output, cfg.Stderr, err = a.streams.prefixed.open()
+	if a.streams.OpenOutput != nil {
+		cfg.Output, cfg.Stderr, err = a.streams.OpenOutput()
 	}
 	return cfg, err
 }
@@ -135,7 +125,7 @@ func (a *Attempt) guardConfig(title string, tie locker.Tie) (cfg guard.Config, e
 // prepareGuard starts COMMAND's guard process in advance. It does nothing for a shard, so that
 // waiting for a shard costs no process.
 func (a *Attempt) prepareGuard(tie locker.Tie) {
-	if a.role == roleShard {
+	if a.isShard() {
 		return
 	}
 	if cfg, err := a.guardConfig(a.request.Name, tie); err == nil { // otherwise start reports the error
@@ -153,8 +143,8 @@ func (a *Attempt) start(title string, tie locker.Tie, deadlines lockclient.Deadl
 	cfg.Args = a.spec.Args
 	cfg.Grace = a.spec.Grace
 	cfg.Deadlines = deadlines
-	cfg.All = a.role != roleJob // a surviving daemon would run alongside the election's next owner
-	if a.role == roleJob {
+	cfg.All = a.isElected() // a surviving daemon would run alongside the election's next owner
+	if !a.isElected() {
 		cfg.BackgroundWait = backgroundWait
 	}
 	cfg.Env = slices.Concat(cfg.Env, env, ctl.Env)

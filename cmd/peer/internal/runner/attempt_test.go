@@ -47,13 +47,13 @@ type stage struct {
 	report  api.RunReport
 }
 
-func newStage(r role) *stage {
+func newStage(role api.Role) *stage {
 	s := &stage{history: recorder.New(), signals: make(chan os.Signal, 1), lost: make(chan struct{}), done: make(chan struct{})}
 	s.lease = lockclient.Lease{Sent: time.Now(), TTL: 15 * time.Second}
-	s.attempt = newAttempt(&Spec{
-		Request: locker.Request{Name: "demo", TTL: s.lease.TTL}, Args: []string{"work"}, Grace: 5 * time.Second,
+	s.attempt = NewAttempt(&Spec{
+		Request: locker.Request{Name: "demo", TTL: s.lease.TTL, Role: role}, Args: []string{"work"}, Grace: 5 * time.Second,
 		Out: &output.Printer{Name: "lock", Stderr: io.Discard},
-	}, s, attemptOptions{role: r, guards: stageGuard{s}})
+	}, s, AttemptOptions{guards: stageGuard{s}})
 	return s
 }
 
@@ -153,7 +153,7 @@ func (g stageGuard) StopAsPlanned(p guard.PlannedStop) {
 func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 	planned := guard.Result{Planned: true}
 	for name, tt := range map[string]struct {
-		role   role
+		role   api.Role
 		signal string // --stop-signal
 		play   func(s *stage, stop context.CancelCauseFunc)
 		steps  string
@@ -180,7 +180,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			steps: "signal 2, release, dismiss", code: 130, report: "job exited 130 peer got SIGINT, and passed it on interrupt",
 		},
 		"a leader fails its check while SIGTERM stops it": {
-			role: roleLeader,
+			role: api.RoleLeader,
 			play: func(s *stage, stop context.CancelCauseFunc) {
 				s.change(func() { s.signals <- syscall.SIGTERM })
 				s.change(func() { stop(&elector.StopError{Hung: true}) })
@@ -197,7 +197,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			steps: "signal 2, release, dismiss", report: "job exited 0 peer got SIGINT, and passed it on interrupt",
 		},
 		"a shard keeps its lock": {
-			role:  roleShard,
+			role:  api.RoleShard,
 			play:  func(s *stage, _ context.CancelCauseFunc) { s.commandEnds(guard.Result{}) },
 			steps: "dismiss", report: "shard exited 0",
 		},
@@ -226,7 +226,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			steps: "release, dismiss", code: exit.LockLost, report: `job lost 0 lock "demo" could not be renewed in time`,
 		},
 		"a yield": {
-			role: roleLeader,
+			role: api.RoleLeader,
 			play: func(s *stage, stop context.CancelCauseFunc) {
 				s.change(func() { stop(&elector.StopError{Reason: "a handover"}) })
 				s.commandEnds(planned)
@@ -234,7 +234,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			steps: "planned stop within 1m0s, release, dismiss", code: exit.Failed, report: "leader yielded 0 a handover",
 		},
 		"a cleanup fails in a yield": {
-			role: roleLeader,
+			role: api.RoleLeader,
 			play: func(s *stage, stop context.CancelCauseFunc) {
 				s.change(func() { stop(&elector.StopError{Reason: "a handover"}) })
 				s.commandEnds(guard.Result{Planned: true, Code: 32})
@@ -243,7 +243,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			report: "leader yielded 0 a handover; while stopping, COMMAND exited with status 32",
 		},
 		"a shell reports the signal of a yield": {
-			role: roleLeader,
+			role: api.RoleLeader,
 			play: func(s *stage, stop context.CancelCauseFunc) {
 				s.change(func() { stop(&elector.StopError{Reason: "a handover"}) })
 				s.commandEnds(guard.Result{Planned: true, Code: 143})
@@ -251,7 +251,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			steps: "planned stop within 1m0s, release, dismiss", code: exit.Failed, report: "leader yielded 0 a handover",
 		},
 		"a restart keeps the lock": {
-			role: roleLeader,
+			role: api.RoleLeader,
 			play: func(s *stage, stop context.CancelCauseFunc) {
 				s.change(func() { stop(&elector.StopError{Reason: "it is restarted", Restart: true}) })
 				s.commandEnds(planned)
@@ -259,7 +259,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			steps: "planned stop within 1m0s, dismiss", code: exit.Failed, report: "leader yielded 0 it is restarted",
 		},
 		"a yield sends the stop signal": {
-			role: roleShard, signal: "QUIT",
+			role: api.RoleShard, signal: "QUIT",
 			play: func(s *stage, stop context.CancelCauseFunc) {
 				s.change(func() { stop(&elector.StopError{Reason: "a drain"}) })
 				s.commandEnds(planned)
@@ -267,7 +267,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			steps: "signal 3 to the main process, planned stop within 1m0s, release, dismiss", code: exit.Failed, report: "shard yielded 0 a drain",
 		},
 		"an exit after the stop signal is not Ctrl-C": {
-			role: roleLeader, signal: "INT",
+			role: api.RoleLeader, signal: "INT",
 			play: func(s *stage, _ context.CancelCauseFunc) {
 				s.change(func() { s.signals <- syscall.SIGTERM })
 				s.commandEnds(guard.Result{Code: 130, Planned: true, MainSignal: syscall.SIGINT, Foreground: true})
@@ -276,7 +276,7 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 			code:  143, report: "leader exited 143 peer got SIGTERM, and passed it on signal",
 		},
 		"a hang gets only TERM and the grace": {
-			role: roleLeader, signal: "QUIT",
+			role: api.RoleLeader, signal: "QUIT",
 			play: func(s *stage, stop context.CancelCauseFunc) {
 				s.change(func() { stop(&elector.StopError{Reason: "the body of a private page", Hung: true}) })
 				s.commandEnds(planned)
@@ -295,10 +295,10 @@ func TestAttemptReportsExitStatusAndHistoryForEachOutcome(t *testing.T) {
 				synctest.Wait()
 				tt.play(s, stop)
 				s.check(t, <-ended, tt.steps, tt.code, tt.report)
-				if waits := s.config.BackgroundWait == time.Minute; waits != (tt.role == roleJob) {
+				if waits := s.config.BackgroundWait == time.Minute; waits != (tt.role == "") {
 					t.Errorf("Config.BackgroundWait = %v, want a minute only for a job", s.config.BackgroundWait)
 				}
-				if stopsDaemons := s.config.All; stopsDaemons != (tt.role != roleJob) {
+				if stopsDaemons := s.config.All; stopsDaemons != (tt.role != "") {
 					t.Errorf("Config.All (stop daemons) = %v, want it false only for a job", stopsDaemons)
 				}
 			})
@@ -327,7 +327,7 @@ func (s *stage) check(t *testing.T, err error, steps string, code int, report st
 
 func TestFailedStartFreesTheLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStage(roleJob)
+		s := newStage(api.RoleWork)
 		s.attempt.spec.Path = "missing"
 		err := s.attempt.Run(t.Context(), stageHold{s: s}, Control{})
 		s.check(t, err, "release", exit.NotFound, "job exited 127 COMMAND could not be started")
@@ -340,7 +340,7 @@ func TestFailedStartFreesTheLock(t *testing.T) {
 // If the lock is renewed while COMMAND is starting, the guard gets the new deadline promptly.
 func TestRenewalDuringTheStartReachesTheGuard(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStage(roleJob)
+		s := newStage(api.RoleWork)
 		renew := func() { s.lease.Sent = s.lease.Sent.Add(time.Second) }
 		time.AfterFunc(150*time.Millisecond, func() { close(s.done) })
 		err := s.attempt.Run(t.Context(), stageHold{s: s}, Control{OnStarted: renew})
@@ -350,7 +350,7 @@ func TestRenewalDuringTheStartReachesTheGuard(t *testing.T) {
 
 func TestProcessThatOutlivesSIGKILLIsNamedAndKeepsTheLock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newStage(roleJob)
+		s := newStage(api.RoleWork)
 		s.killed = make(chan struct{})
 		notes := make(lineChannel, 10)
 		s.attempt.spec.Out.Stderr = notes

@@ -51,17 +51,17 @@ func (w *bootWait) continuesAfter(err error) bool {
 	return true
 }
 
-// retryWhileAgentIsDown repeats call while the agent is unreachable or not ready, and keepsWaiting returns
+// RetryWhileAgentIsDown repeats call while the agent is unreachable or not ready, and keepsWaiting returns
 // true. A terminating signal ends the wait.
-func retryWhileAgentIsDown[T any](sigs *Signals, call func() (T, error), keepsWaiting func(why error) bool) (T, error) {
+func RetryWhileAgentIsDown[T any](sigs *Signals, call func() (T, error), keepsWaiting func(why error) bool) (T, error) {
 	for {
 		result, err := call()
 		problem, answered := errors.AsType[*api.Problem](err)
-		isDown := locker.AgentGone(err) || answered && agentMayRecover(problem)
+		isDown := locker.AgentGone(err) || answered && AgentMayRecover(problem)
 		if !isDown || !keepsWaiting(err) {
 			return result, err
 		}
-		if s := sleepUnlessSignaled(sigs.exceptReloads, locker.AgentRetryInterval); s != 0 {
+		if s := SleepUnlessSignaled(sigs.ExceptReloads, locker.AgentRetryInterval); s != 0 {
 			return result, exit.BySignal(s)
 		}
 	}

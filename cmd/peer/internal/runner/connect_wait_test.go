@@ -100,7 +100,7 @@ func TestConnectWaitOptionLimitsRetriesWhileRedisIsDown(t *testing.T) {
 					Out: &output.Printer{Name: "lock", Stderr: notes},
 				}
 				began := time.Now()
-				_, err := NewAttempt(spec, scriptedLocker{began: began, answer: tt.answer}).Acquire(t.Context(), nil)
+				_, err := NewAttempt(spec, scriptedLocker{began: began, answer: tt.answer}, AttemptOptions{}).Acquire(t.Context(), nil)
 				code := exit.OK
 				if err != nil {
 					code, _ = exit.CodeOf(err)
@@ -154,7 +154,7 @@ func TestConnectWaitAlsoAppliesToRecordingTheJobsResult(t *testing.T) {
 				if tt.signalAfter > 0 {
 					time.AfterFunc(tt.signalAfter, func() { signals <- os.Interrupt })
 				}
-				err := NewAttempt(&Spec{ConnectWait: time.Minute}, locks).awaitEnd(t.Context(), stageHold{}, nil, run, signals)
+				err := NewAttempt(&Spec{ConnectWait: time.Minute}, locks, AttemptOptions{}).awaitEnd(t.Context(), stageHold{}, nil, run, signals)
 				if took := time.Since(locks.began); err != nil || written != tt.written || took < tt.wait || took > tt.wait+time.Second {
 					t.Errorf("awaitEnd = %v after %v, result recorded = %v; want nil after about %v, result recorded = %v", err, took, written, tt.wait, tt.written)
 				}
@@ -206,7 +206,7 @@ func TestJobDoesNotTakeItsOwnAbandonedGrantForARun(t *testing.T) {
 					return &lockclient.HeldError{Holder: tt.holder}
 				}
 				spec := &Spec{ConnectWait: time.Minute, Out: &output.Printer{Stderr: io.Discard}}
-				_, err := NewAttempt(spec, historyLocker{scriptedLocker{began: time.Now(), answer: answer}, tt.runs}).Acquire(t.Context(), nil)
+				_, err := NewAttempt(spec, historyLocker{scriptedLocker{began: time.Now(), answer: answer}, tt.runs}, AttemptOptions{}).Acquire(t.Context(), nil)
 				want := exit.OK
 				if tt.wantFailure {
 					want = exit.Unavailable

@@ -16,10 +16,10 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// acquireError converts an error from acquiring the lock name to a message with an exit code.
+// AcquireError converts an error from acquiring the lock name to a message with an exit code.
 // --exit-on-timeout applies only if the lock is known to be held. It is often 0, so applying it to
 // an outage of Redis would make every host skip the job and report success.
-func (s *Spec) acquireError(name string, err error) error {
+func (s *Spec) AcquireError(name string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -94,21 +94,21 @@ func (s *Spec) commandError(res guard.Result, err error) error {
 	switch {
 	case err != nil:
 		return exit.WithCode(res.Code, fmt.Errorf("%s: %w", s.Out.Name, err))
-	case isTerminating(sig):
+	case IsTerminating(sig):
 		return &exit.Error{Code: res.Code, Signal: sig, FromKeyboard: typed}
 	case res.Code == exit.OK && res.Unfinished != "":
-		return errors.Join(exit.WithCode(exit.Overran, nil), errUnfinished) // showCleanup has the message
+		return errors.Join(exit.WithCode(exit.Overran, nil), ErrUnfinished) // showCleanup has the message
 	case res.Code != 0:
 		return exit.WithCode(res.Code, nil)
 	}
 	return nil
 }
 
-// errUnfinished means that COMMAND has exited with status 0, but its background processes had to be stopped.
-var errUnfinished = errors.New("its background processes did not finish")
+// ErrUnfinished means that COMMAND has exited with status 0, but its background processes had to be stopped.
+var ErrUnfinished = errors.New("its background processes did not finish")
 
-// interruptedAtTerminal reports whether COMMAND ended because of ^C or ^\ at the terminal.
-func interruptedAtTerminal(err error) bool {
+// InterruptedAtTerminal reports whether COMMAND ended because of ^C or ^\ at the terminal.
+func InterruptedAtTerminal(err error) bool {
 	var ec *exit.Error
 	return errors.As(err, &ec) && ec.FromKeyboard
 }

@@ -76,7 +76,7 @@ func TestDelayedHostSkipsAJobThatAnotherHostAlreadyRan(t *testing.T) {
 				granted := time.Now().Add(tt.otherRanAt)
 				other := api.Run{Name: "job", Node: "b", Fence: uint64(granted.UnixMicro()), Started: granted.Add(tt.reportDelay)}
 				locks := &lateLocker{delay: tt.delay, runs: []api.Run{other}}
-				_, err := NewAttempt(spec, locks).Acquire(t.Context(), nil)
+				_, err := NewAttempt(spec, locks, AttemptOptions{}).Acquire(t.Context(), nil)
 				code := exit.OK
 				if err != nil {
 					code, _ = exit.CodeOf(err)
@@ -98,7 +98,7 @@ func TestLateSkipFailsIfItLeavesTheLockTaken(t *testing.T) {
 			}
 			other := api.Run{Name: "job", Node: "b", Started: time.Now()}
 			locks := &lateLocker{delay: 42 * time.Second, runs: []api.Run{other}, releaseErr: releaseErr}
-			_, err := NewAttempt(spec, locks).Acquire(t.Context(), nil)
+			_, err := NewAttempt(spec, locks, AttemptOptions{}).Acquire(t.Context(), nil)
 			if code, _ := exit.CodeOf(err); code != want || locks.released != 1 {
 				t.Errorf("if the release returns %v, the status is %d (%v) after %d releases, want %d after one", releaseErr, code, err, locks.released, want)
 			}

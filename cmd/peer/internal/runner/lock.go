@@ -37,8 +37,8 @@ type Foreground struct {
 
 // OpenForeground returns a Foreground, which connects at its first Acquire. The caller must close it.
 func OpenForeground(ctx context.Context, connector locker.Connector, spec *Spec, steps Steps) *Foreground {
-	f := &Foreground{attempt: NewAttempt(spec, nil), sigs: CatchSignals()}
-	spec.unignoreStopSignal()
+	f := &Foreground{attempt: NewAttempt(spec, nil, AttemptOptions{}), sigs: CatchSignals("")}
+	spec.UnignoreStopSignal()
 	f.attempt.steps = steps
 	f.attempt.openLocks = func() (locker.Locker, error) {
 		locks, err := openLocker(ctx, connector, spec)
@@ -56,7 +56,7 @@ func OpenForeground(ctx context.Context, connector locker.Connector, spec *Spec,
 // Close writes what is left of the history, and closes the connections.
 func (f *Foreground) Close() {
 	f.attempt.Close()
-	timeout := leaveQueueTimeout
+	timeout := LeaveQueueTimeout
 	if f.hasRun {
 		timeout = locker.CloseTimeout
 	}
@@ -69,7 +69,7 @@ func (f *Foreground) Close() {
 // Acquire is Attempt.Acquire. It reads the Spec's Request anew, so the caller may change that between two calls.
 func (f *Foreground) Acquire(ctx context.Context) (locker.Hold, error) {
 	f.attempt.request = f.attempt.spec.Request
-	return f.attempt.Acquire(ctx, f.sigs.exceptReloads)
+	return f.attempt.Acquire(ctx, f.sigs.ExceptReloads)
 }
 
 // WarnIfUnwatched tells the user if --expect has no effect on the run that is about to begin under held.
@@ -96,7 +96,7 @@ func (f *Foreground) Run(ctx context.Context, held locker.Hold, o RunOptions) er
 
 // Sleep waits for d. It returns an error if a signal asks this process to exit.
 func (f *Foreground) Sleep(d time.Duration) error {
-	if s := sleepUnlessSignaled(f.sigs.exceptReloads, d); s != 0 {
+	if s := SleepUnlessSignaled(f.sigs.ExceptReloads, d); s != 0 {
 		return exit.BySignal(s)
 	}
 	return nil
@@ -104,7 +104,7 @@ func (f *Foreground) Sleep(d time.Duration) error {
 
 // MustExit reports whether a signal has asked this process to exit. err is the result of its last call.
 func (f *Foreground) MustExit(err error) bool {
-	return f.sigs.ExitSignal(err) != 0 || interruptedAtTerminal(err)
+	return f.sigs.ExitSignal(err) != 0 || InterruptedAtTerminal(err)
 }
 
 // openLocker returns a Locker for the locks of spec.
@@ -117,7 +117,7 @@ func openLocker(ctx context.Context, connector locker.Connector, spec *Spec) (lo
 	return locker.Open(ctx, connector, spec.Request, spec.ErrWithoutRedis)
 }
 
-// openLockerPool is openLocker for a process that runs for long.
-func openLockerPool(ctx context.Context, connector locker.Connector, spec *Spec) (*locker.Pool, error) {
+// OpenLockerPool is openLocker for a process that runs for long.
+func OpenLockerPool(ctx context.Context, connector locker.Connector, spec *Spec) (*locker.Pool, error) {
 	return locker.OpenPool(func() (locker.Locker, error) { return openLocker(ctx, connector, spec) })
 }

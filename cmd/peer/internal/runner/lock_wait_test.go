@@ -88,7 +88,7 @@ func TestRequestIsRepeatedWithWhatIsLeftOfItsWait(t *testing.T) {
 				request := locker.Request{Name: "demo", Wait: max(tt.wait, 0), WaitForever: tt.wait < 0}
 				spec := &Spec{Request: request, ConnectWait: tt.connectWait, Out: &output.Printer{Stderr: io.Discard}}
 				locks := &replayLocker{replies: tt.replies}
-				_, err := NewAttempt(spec, locks).Acquire(t.Context(), nil)
+				_, err := NewAttempt(spec, locks, AttemptOptions{}).Acquire(t.Context(), nil)
 				code := exit.OK
 				if err != nil {
 					code, _ = exit.CodeOf(err)
@@ -106,7 +106,7 @@ func TestAgentAndRedisShareOneConnectWait(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		down := &lockclient.UnavailableError{Cause: lockclient.CauseRefused, Err: errors.New("no")}
-		attempt := NewAttempt(&Spec{ConnectWait: 10 * time.Second, Out: &output.Printer{}}, nil)
+		attempt := NewAttempt(&Spec{ConnectWait: 10 * time.Second, Out: &output.Printer{}}, nil, AttemptOptions{})
 		attempt.openLocks = func() (locker.Locker, error) {
 			if time.Since(began) < 8*time.Second {
 				return nil, &api.UnreachableError{Err: io.EOF}

@@ -25,7 +25,7 @@ type progress struct {
 }
 
 func (a *Attempt) progress() progress {
-	return progress{spec: a.spec, name: a.request.Name, isShard: a.role == roleShard, systemd: a.systemd}
+	return progress{spec: a.spec, name: a.request.Name, isShard: a.isShard(), systemd: a.systemd}
 }
 
 // Waiting prints the position in the lock's queue, on a terminal only. It always warns if the

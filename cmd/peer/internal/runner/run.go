@@ -42,10 +42,13 @@ type Control struct {
 	Interrupt func()
 }
 
+// A StartError is what Control.IsTransient gets if the system has refused to start COMMAND.
+type StartError = guard.StartError
+
 // passInterrupt passes on a ^C that COMMAND has handled. If err, the result of the run, says that ^C
 // has ended COMMAND, DieBySignal passes it on instead.
 func (c Control) passInterrupt(res guard.Result, err error) {
-	if res.Interrupted && !interruptedAtTerminal(err) && c.Interrupt != nil {
+	if res.Interrupted && !InterruptedAtTerminal(err) && c.Interrupt != nil {
 		c.Interrupt()
 	}
 }
@@ -67,7 +70,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 	g, deadlines, err := a.startLocked(ctx, held, ctl)
 	if err != nil {
 		report := failedStartReport(ctx, err)
-		if a.role != roleShard && !stopErrorOf(err).Restart {
+		if !a.isShard() && !stopErrorOf(err).Restart {
 			a.releaseUnused(held, report)
 		}
 		if report != nil {
@@ -110,7 +113,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 			report = failIfCutOff(report)
 		}
 	}
-	if res.Interrupted && a.role == roleLeader { // the candidate exits, so nobody should miss it
+	if res.Interrupted && a.isLeader() { // the candidate exits, so nobody should miss it
 		report.StopCause = api.StopInterrupt
 	}
 	report.ForcedStop = forcedStop(res, seen.forwarded)
@@ -132,7 +135,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 	if end == endedByLimit {
 		result = exit.WithCode(exit.Overran, fmt.Errorf("%s: %s was stopped: %s", a.spec.Out.Name, a.request.Name, report.Reason))
 	}
-	if a.keepsLockAfter != nil && a.keepsLockAfter(result) {
+	if a.KeepsLockAfter != nil && a.KeepsLockAfter(result) {
 		return result
 	}
 	return cmp.Or(a.releaseAfterRun(ctx, held, run, seen, ctl), result)
@@ -141,7 +144,7 @@ func (a *Attempt) Run(ctx context.Context, held locker.Hold, ctl Control) (err e
 // releaseAfterRun releases held, unless it is a shard's. It returns an error only if the lock turns out to have
 // been lost.
 func (a *Attempt) releaseAfterRun(ctx context.Context, held locker.Hold, run *recorder.Run, seen supervision, ctl Control) error {
-	if a.role == roleShard {
+	if a.isShard() {
 		return nil
 	}
 	err := a.locks.Release(held)
@@ -221,8 +224,8 @@ func (a *Attempt) startLocked(ctx context.Context, held locker.Hold, ctl Control
 	}
 }
 
-// runUnlocked runs COMMAND without a lock.
-func (a *Attempt) runUnlocked(title string, ctl Control) error {
+// RunUnlocked runs COMMAND without a lock.
+func (a *Attempt) RunUnlocked(title string, ctl Control) error {
 	g, err := a.start(title, locker.Tie{}, lockclient.Deadlines{}, nil, ctl)
 	if err != nil {
 		return a.spec.startError(err)

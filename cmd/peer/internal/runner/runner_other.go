@@ -18,16 +18,6 @@ import (
 // Lock refuses to run on this system.
 func Lock(_ context.Context, _ locker.Connector, s *Spec) error { return CheckSystem(s.Out.Name) }
 
-// Elect refuses to run on this system.
-func Elect(_ context.Context, _ locker.Connector, s *Spec, _ ElectOptions) error {
-	return CheckSystem(s.Out.Name)
-}
-
-// Watch refuses to run on this system.
-func Watch(_ context.Context, _ locker.Connector, s *Spec, _ WatchOptions) error {
-	return CheckSystem(s.Out.Name)
-}
-
 // DieBySignal does nothing on this system.
 func DieBySignal(syscall.Signal, bool) {}
 

@@ -26,8 +26,8 @@ const survivedAfter = 5 * time.Second
 // Signals catches the signals of this process, and remembers the ones that ask it to exit.
 type Signals struct {
 	raw           chan os.Signal // filled by package signal
-	exceptReloads chan os.Signal // the signals from raw, except each SIGHUP that is sent on reloads
-	reloads       chan struct{}  // gets each SIGHUP that --on-hup turns into a reload
+	ExceptReloads chan os.Signal // the signals from raw, except each SIGHUP that is sent on reloads
+	Reloads       chan struct{}  // gets each SIGHUP that --on-hup turns into a reload
 
 	mu          sync.Mutex
 	terminating syscall.Signal // the last SIGINT or SIGTERM
@@ -36,10 +36,8 @@ type Signals struct {
 }
 
 // CatchSignals catches the signals that are passed on to COMMAND, until the process ends.
-func CatchSignals() *Signals { return catchSignals("") }
-
-func catchSignals(onHUP HUPAction) *Signals {
-	s := &Signals{exceptReloads: make(chan os.Signal, 16), raw: make(chan os.Signal, 16), reloads: make(chan struct{}, 1)}
+func CatchSignals(onHUP HUPAction) *Signals {
+	s := &Signals{ExceptReloads: make(chan os.Signal, 16), raw: make(chan os.Signal, 16), Reloads: make(chan struct{}, 1)}
 	guard.Catch(s.raw, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGUSR2)
 	// Under `stty tostop`, a message from the background must stop neither a waiter nor a holder. COMMAND does
 	// not inherit this, because its guard catches the signal.
@@ -53,13 +51,13 @@ func catchSignals(onHUP HUPAction) *Signals {
 		for sig := range s.raw {
 			if sig == syscall.SIGHUP && hupReloads {
 				select {
-				case s.reloads <- struct{}{}:
+				case s.Reloads <- struct{}{}:
 				default:
 				}
 				continue
 			}
 			s.record(sig.(syscall.Signal), time.Now())
-			s.exceptReloads <- sig
+			s.ExceptReloads <- sig
 		}
 	}()
 	return s
@@ -97,8 +95,8 @@ func (s *Signals) ExitSignal(err error) syscall.Signal {
 	return 0
 }
 
-// lastTerminating returns the last SIGINT or SIGTERM that this process has received, or 0.
-func (s *Signals) lastTerminating() syscall.Signal {
+// LastTerminating returns the last SIGINT or SIGTERM that this process has received, or 0.
+func (s *Signals) LastTerminating() syscall.Signal {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.terminating
@@ -109,7 +107,7 @@ func (s *Signals) lastTerminating() syscall.Signal {
 // belongs to that group until COMMAND starts or, if it is part of a pipeline, for the whole run.
 func (s *Signals) ForegroundControl() Control {
 	guard.Catch(s.raw, syscall.SIGCONT, syscall.SIGTSTP, syscall.SIGWINCH)
-	return Control{Signals: s.exceptReloads, Suspend: suspendJob, Interrupt: s.interruptGroup}
+	return Control{Signals: s.ExceptReloads, Suspend: suspendJob, Interrupt: s.interruptGroup}
 }
 
 // interruptGroup sends SIGINT to the rest of this process group, such as a calling script, as the
@@ -122,30 +120,30 @@ func (s *Signals) interruptGroup() {
 	signal.Notify(s.raw, syscall.SIGINT)
 }
 
-// isTerminating reports whether s is a signal that asks a process to exit.
-func isTerminating(s os.Signal) bool {
+// IsTerminating reports whether s is a signal that asks a process to exit.
+func IsTerminating(s os.Signal) bool {
 	return slices.Contains([]os.Signal{syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGQUIT}, s)
 }
 
-// handleIdleSignal handles a signal that is not passed on to a COMMAND, and reports whether s asks
+// HandleIdleSignal handles a signal that is not passed on to a COMMAND, and reports whether s asks
 // this process to exit. On ^Z it suspends the process group: once a COMMAND has run, this process
 // catches SIGTSTP, so the kernel no longer suspends it.
-func handleIdleSignal(s os.Signal) bool {
+func HandleIdleSignal(s os.Signal) bool {
 	if s == syscall.SIGTSTP && hasShell() {
 		_ = syscall.Kill(0, syscall.SIGSTOP)
 	}
-	return isTerminating(s)
+	return IsTerminating(s)
 }
 
-// sleepUnlessSignaled sleeps for d and returns 0, or returns early with a terminating signal. It
+// SleepUnlessSignaled sleeps for d and returns 0, or returns early with a terminating signal. It
 // ignores other signals.
-func sleepUnlessSignaled(sigs <-chan os.Signal, d time.Duration) syscall.Signal {
+func SleepUnlessSignaled(sigs <-chan os.Signal, d time.Duration) syscall.Signal {
 	t := time.NewTimer(d)
 	defer t.Stop()
 	for {
 		select {
 		case s := <-sigs:
-			if handleIdleSignal(s) {
+			if HandleIdleSignal(s) {
 				return s.(syscall.Signal)
 			}
 		case <-t.C:
@@ -162,7 +160,7 @@ func sleepUnlessSignaled(sigs <-chan os.Signal, d time.Duration) syscall.Signal 
 // group has then not seen the signal yet, and gets it too.
 func DieBySignal(s syscall.Signal, typed bool) {
 	untypedQuit := s == syscall.SIGQUIT && !typed
-	if !isTerminating(s) || untypedQuit || os.Getpid() == 1 { // the kernel protects process 1
+	if !IsTerminating(s) || untypedQuit || os.Getpid() == 1 { // the kernel protects process 1
 		return
 	}
 	if s == syscall.SIGQUIT {

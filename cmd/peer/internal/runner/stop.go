@@ -43,9 +43,9 @@ func (s *Spec) stopOnTerm() guard.PlannedStop {
 	return guard.PlannedStop{Timeout: s.StopTimeout, MainSignal: s.mainSignal(), MainFirst: true, Signalled: true}
 }
 
-// unignoreStopSignal keeps COMMAND from inheriting its stop signal as ignored, as it would SIGINT
+// UnignoreStopSignal keeps COMMAND from inheriting its stop signal as ignored, as it would SIGINT
 // after a script's "&", or SIGHUP under nohup. This process catches the signal and discards it.
-func (s *Spec) unignoreStopSignal() {
+func (s *Spec) UnignoreStopSignal() {
 	if sig := s.mainSignal(); sig != 0 && signal.Ignored(sig) {
 		signal.Notify(make(chan os.Signal, 1), sig)
 	}

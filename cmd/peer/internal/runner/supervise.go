@@ -47,7 +47,7 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 			exited = nil
 			backgroundIsSlow = time.After(backgroundNoteDelay)
 		case <-backgroundIsSlow:
-			if a.role == roleJob && seen == (supervision{}) {
+			if !a.isElected() && seen == (supervision{}) {
 				a.progress().showBackgroundWait()
 			}
 		case <-killed:
@@ -114,14 +114,14 @@ func (a *Attempt) supervise(ctx context.Context, held locker.Hold, guardDeadline
 
 // stopsOnTerm reports whether a SIGTERM to this process begins a planned stop, instead of being forwarded.
 func (a *Attempt) stopsOnTerm() bool {
-	return a.role == roleLeader || a.spec.StopTimeout > 0
+	return a.isLeader() || a.spec.StopTimeout > 0
 }
 
 // pollInterval returns the time until supervise next checks for a renewal. One process may have
 // hundreds of shards, so a shard polls often only when the guard's deadline for SIGTERM is near.
 func (a *Attempt) pollInterval(guardDeadlines lockclient.Deadlines, lost bool) time.Duration {
 	shortest := min(max(a.spec.TTL/30, 5*time.Millisecond), 100*time.Millisecond)
-	if a.role != roleShard || lost {
+	if !a.isShard() || lost {
 		return shortest
 	}
 	return max(time.Until(guardDeadlines.Term)/3, shortest)

@@ -54,7 +54,7 @@ func TestTimeLimitBeginsAPlannedStop(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				s := newStage(roleJob)
+				s := newStage("")
 				s.exited = make(chan struct{})
 				s.attempt.spec.MaxRun = limit
 				s.attempt.spec.StopTimeout = tt.stopTimeout

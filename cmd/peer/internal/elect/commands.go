@@ -1,6 +1,6 @@
 //go:build unix
 
-package runner
+package elect
 
 import (
 	"context"
@@ -15,8 +15,8 @@ import (
 	"syscall"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/internal/app/elector/rules"
 	"github.com/peerhq/peer/internal/app/lockinfo"
@@ -29,9 +29,9 @@ const maxConcurrentStarts = 4
 // commandRunner runs the COMMANDs of a candidate (the leader's, or one for each owned shard), and
 // forwards signals to them.
 type commandRunner struct {
-	spec        *Spec
-	options     ElectOptions
-	sigs        *Signals
+	spec        *runner.Spec
+	options     Options
+	sigs        *runner.Signals
 	startSlots  chan struct{} // a semaphore with maxConcurrentStarts slots
 	everStarted atomic.Bool   // at least one COMMAND has been started
 
@@ -39,7 +39,7 @@ type commandRunner struct {
 	running map[chan os.Signal]bool // the signal channels of the running COMMANDs
 }
 
-func newCommandRunner(spec *Spec, o ElectOptions, sigs *Signals) *commandRunner {
+func newCommandRunner(spec *runner.Spec, o Options, sigs *runner.Signals) *commandRunner {
 	return &commandRunner{spec: spec, options: o, sigs: sigs, startSlots: make(chan struct{}, maxConcurrentStarts), running: map[chan os.Signal]bool{}}
 }
 
@@ -53,10 +53,10 @@ func (c *commandRunner) leaderRunning() bool {
 // forward forwards s, and reports whether a COMMAND got it. The COMMANDs of shards get no
 // terminating signals, because the candidate stops them gracefully itself.
 func (c *commandRunner) forward(s os.Signal) bool {
-	if c.options.Shards > 0 && isTerminating(s) {
+	if c.options.Shards > 0 && runner.IsTerminating(s) {
 		return false
 	}
-	if c.options.OnHUP == HUPStop && s == syscall.SIGHUP {
+	if c.options.OnHUP == runner.HUPStop && s == syscall.SIGHUP {
 		return false
 	}
 	return c.broadcast(s)
@@ -89,7 +89,7 @@ func (c *commandRunner) subscribe() (signals chan os.Signal, stop func()) {
 }
 
 // withCallbacks returns ctl with the callbacks that all COMMANDs of the candidate share.
-func (c *commandRunner) withCallbacks(ctl Control) Control {
+func (c *commandRunner) withCallbacks(ctl runner.Control) runner.Control {
 	started := ctl.OnStarted
 	ctl.OnStarted = func() {
 		c.everStarted.Store(true)
@@ -97,7 +97,7 @@ func (c *commandRunner) withCallbacks(ctl Control) Control {
 			started()
 		}
 	}
-	ctl.Terminating = c.sigs.lastTerminating
+	ctl.Terminating = c.sigs.LastTerminating
 	ctl.IsTransient = c.isTransientStartError
 	return ctl
 }
@@ -111,8 +111,8 @@ var transientErrnos = []syscall.Errno{syscall.ETXTBSY, syscall.EAGAIN, syscall.E
 // no longer executable, or if the host is short of resources. Any other failure, such as a wrong #!
 // line, is permanent.
 func (c *commandRunner) isTransientStartError(err error) bool {
-	failed, ok := errors.AsType[*guard.StartError](err)
-	restarts := c.options.Restart || c.options.Shards > 0 || c.options.OnHUP == HUPRestart
+	failed, ok := errors.AsType[*runner.StartError](err)
+	restarts := c.options.Restart || c.options.Shards > 0 || c.options.OnHUP == runner.HUPRestart
 	if !ok || !restarts || failed.Code == exit.LockLost {
 		return false
 	}
@@ -127,7 +127,7 @@ func (c *commandRunner) isTransientStartError(err error) bool {
 // run runs COMMAND once. It is the Run function of elector.Config.
 func (c *commandRunner) run(ctx context.Context, term elector.Term) elector.Result {
 	lock := term.Lock.(*electedLock)
-	defer lock.attempt.flushOutput(ctx)
+	defer lock.output.flush(ctx)
 	if c.options.Shards == 0 {
 		return c.runLeader(ctx, lock, term)
 	}
@@ -153,7 +153,7 @@ func (c *commandRunner) runLeader(ctx context.Context, lock *electedLock, term e
 	case exitSignal != 0 || !c.options.Restart:
 		return elector.Result{EndsCandidate: true, Err: err}
 	}
-	return c.spec.resultOf(err)
+	return resultOf(c.spec, err)
 }
 
 func (c *commandRunner) runShard(ctx context.Context, lock *electedLock, term elector.Term) elector.Result {
@@ -172,25 +172,25 @@ func (c *commandRunner) runShard(ctx context.Context, lock *electedLock, term el
 	signals, stop := c.subscribe()
 	defer stop()
 	c.spec.Out.Note("owns %s, fence %d: %s runs here", output.Cell(lock.Name()), lock.Fence(), output.Cell(c.program()))
-	err := lock.attempt.Run(ctx, lock.Hold, c.withCallbacks(Control{Env: env, Signals: signals, OnStarted: releaseSlot, OnRunning: term.OnStarted}))
+	err := lock.attempt.Run(ctx, lock.Hold, c.withCallbacks(runner.Control{Env: env, Signals: signals, OnStarted: releaseSlot, OnRunning: term.OnStarted}))
 	if _, stopped := errors.AsType[*elector.StopError](err); stopped {
 		return elector.Result{Outcome: rules.Stopped}
 	}
-	return c.spec.resultOf(err)
+	return resultOf(c.spec, err)
 }
 
 // resultOf converts the error of a COMMAND that may be restarted to a result for the elector.
-func (s *Spec) resultOf(err error) elector.Result {
+func resultOf(s *runner.Spec, err error) elector.Result {
 	code, byCommand := exit.CodeOf(err)
 	switch {
 	case err == nil:
-		return elector.Result{Outcome: rules.Exited, Reason: s.retryReason(err)}
-	case !retryable(err, true) && !errors.As(err, new(transientStartError)):
+		return elector.Result{Outcome: rules.Exited, Reason: s.RetryReason(err)}
+	case !runner.Retryable(err, true):
 		return elector.Result{EndsCandidate: true, Err: err}
 	case code == exit.LockLost && !byCommand:
-		return elector.Result{Outcome: rules.Lost, Reason: s.retryReason(err)}
+		return elector.Result{Outcome: rules.Lost, Reason: s.RetryReason(err)}
 	}
-	return elector.Result{Outcome: rules.Failed, Reason: s.retryReason(err)}
+	return elector.Result{Outcome: rules.Failed, Reason: s.RetryReason(err)}
 }
 
 // program returns the name of COMMAND, for messages.

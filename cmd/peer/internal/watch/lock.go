@@ -1,6 +1,6 @@
 //go:build unix
 
-package runner
+package watch
 
 import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"

@@ -1,6 +1,6 @@
 //go:build unix
 
-package runner
+package elect
 
 import (
 	"context"
@@ -8,7 +8,9 @@ import (
 	"os"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
+	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/cmd/peer/internal/sdnotify"
 	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/lockclient"
@@ -17,9 +19,8 @@ import (
 // electionLocker implements elector.Locker and elector.Publisher for `peer elect`. Its errors carry
 // exit codes.
 type electionLocker struct {
-	spec     *Spec
+	spec     *runner.Spec
 	lockers  *locker.Pool
-	role     role
 	stdin    *os.File       // nil if COMMAND inherits it
 	prefixer *prefixer      // nil without --prefix-output
 	systemd  *sdnotify.Unit // nil without systemd
@@ -27,18 +28,21 @@ type electionLocker struct {
 
 func (l electionLocker) Acquire(ctx context.Context, name, node string) (elector.Lock, error) {
 	locks := l.lockers.Get()
-	a := newAttempt(l.spec, locks, attemptOptions{
-		lock: name, node: node, role: l.role, systemd: l.systemd,
-		streams: streams{stdin: l.stdin, prefixed: l.prefixer.newOutput(name)},
-	})
+	prefixed := l.prefixer.newOutput(name)
+	streams := runner.Streams{Stdin: l.stdin}
+	if prefixed != nil {
+		streams.OpenOutput = prefixed.open
+	}
+	a := runner.NewAttempt(l.spec, locks, runner.AttemptOptions{Lock: name, Node: node, Systemd: l.systemd, Streams: streams})
 	held, err := a.Acquire(ctx, nil)
 	if err != nil {
 		a.Close()
+		prefixed.shutdown()
 		l.lockers.ReopenIfRefused(err, locks)
 		locks.Unref()
 		return nil, err
 	}
-	return &electedLock{Hold: held, attempt: a, locks: locks}, nil
+	return &electedLock{Hold: held, attempt: a, output: prefixed, locks: locks}, nil
 }
 
 func (l electionLocker) Inspect(ctx context.Context, name string) (api.Lock, error) {
@@ -70,7 +74,7 @@ func (l electionLocker) handleError(err error, locks *locker.Shared) error {
 	if errors.Is(err, lockclient.ErrHeld) { // see staysCandidate
 		return err
 	}
-	err = l.spec.acquireError(l.spec.Name, err)
+	err = l.spec.AcquireError(l.spec.Name, err)
 	l.lockers.ReopenIfRefused(err, locks)
 	return err
 }
@@ -78,7 +82,8 @@ func (l electionLocker) handleError(err error, locks *locker.Shared) error {
 // An electedLock is a held lock, and the attempt that runs under it.
 type electedLock struct {
 	locker.Hold
-	attempt *Attempt
+	attempt *runner.Attempt
+	output  *prefixedOutput // nil without --prefix-output
 	locks   *locker.Shared
 }
 
@@ -86,8 +91,30 @@ type electedLock struct {
 // because a dropped release leaves the election without a leader until the lock expires.
 func (l *electedLock) Release(context.Context) error {
 	defer l.locks.Unref()
+	defer l.output.shutdown()
 	defer l.attempt.Close()
 	err := l.locks.Release(l.Hold)
 	locker.AwaitRelease(l.Hold)
 	return err
+}
+
+// staysCandidate reports whether `peer elect` continues after err, an error from waiting for a lock or
+// from publishing an entry. Apart from a signal and ^C, only these errors end `peer elect --restart`.
+// Each lasts until someone changes a setting or a program:
+//
+//   - 64: the command line is wrong, or the agent rejects the request as invalid.
+//   - 78: the settings or the credentials cannot be loaded when the candidate starts, the agent has no
+//     Redis, or other candidates use another number of slots or shards.
+//   - 77: the agent refuses to announce the candidate when it starts (see campaign).
+//   - 1: the agent rejects the request in another way.
+//   - 126 and 127: COMMAND has never started, and its file is at fault (see isTransientStartError).
+func staysCandidate(err error) bool {
+	if runner.Retryable(err, false) || errors.Is(err, lockclient.ErrHeld) { // a lock that candidates share may be held exclusively
+		return true
+	}
+	if problem, answered := errors.AsType[*api.Problem](err); answered {
+		return runner.AgentMayRecover(problem)
+	}
+	isDiagnosed := errors.As(err, new(*exit.Error)) || errors.As(err, new(exit.UsageError))
+	return !isDiagnosed // an unknown cause may pass
 }

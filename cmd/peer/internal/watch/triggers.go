@@ -1,6 +1,6 @@
 //go:build unix
 
-package runner
+package watch
 
 import (
 	"context"
@@ -16,6 +16,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/cmd/peer/internal/runner"
 )
 
 // joinWait is how long a watch waits at its start for the agent to join the cluster. After that
@@ -66,7 +67,7 @@ const (
 	agentJoining // the agent answers, but has not finished joining the cluster
 )
 
-func startTriggerQueue(ctx context.Context, connector locker.Connector, c *api.Client, spec *Spec, o WatchOptions) *triggerQueue {
+func startTriggerQueue(ctx context.Context, connector locker.Connector, c *api.Client, spec *runner.Spec, o Options) *triggerQueue {
 	ctx, cancel := context.WithCancel(ctx)
 	q := &triggerQueue{
 		changed: make(chan struct{}, 1), failed: make(chan error, 1), connector: connector, out: spec.Out, cancel: cancel, ended: make(chan struct{}),
@@ -172,7 +173,7 @@ func (q *triggerQueue) hasAgentAnswered() bool {
 // always fatal. Other errors are fatal only before the first answer: all of them with --once, and
 // otherwise the errors that waiting cannot fix. For connectWait, it waits in silence for an agent
 // that is unavailable.
-func (q *triggerQueue) follow(ctx context.Context, c *api.Client, o WatchOptions, connectWait time.Duration) {
+func (q *triggerQueue) follow(ctx context.Context, c *api.Client, o Options, connectWait time.Duration) {
 	began := time.Now()
 	var last error
 	for apply, err := range q.updates(ctx, c, o) {
@@ -227,7 +228,7 @@ func (q *triggerQueue) reportStatus(status agentStatus, why error) {
 // updates yields, for each snapshot or event, a function that adds it to the queue. Until the agent
 // has answered, it looks up the agent's address again after each error, because the socket's path
 // may be known only once the agent runs.
-func (q *triggerQueue) updates(ctx context.Context, c *api.Client, o WatchOptions) iter.Seq2[func(*triggerQueue) error, error] {
+func (q *triggerQueue) updates(ctx context.Context, c *api.Client, o Options) iter.Seq2[func(*triggerQueue) error, error] {
 	return func(yield func(func(*triggerQueue) error, error) bool) {
 		start := time.Now()
 		addressChanged := true // the agent's address has changed
@@ -252,7 +253,7 @@ func (q *triggerQueue) updates(ctx context.Context, c *api.Client, o WatchOption
 
 // updatesFrom is like updates, for one agent address. agentStartedLater is true if no agent
 // answered at the time start.
-func updatesFrom(ctx context.Context, c *api.Client, o WatchOptions, start time.Time, agentStartedLater bool) iter.Seq2[func(*triggerQueue) error, error] {
+func updatesFrom(ctx context.Context, c *api.Client, o Options, start time.Time, agentStartedLater bool) iter.Seq2[func(*triggerQueue) error, error] {
 	return func(yield func(func(*triggerQueue) error, error) bool) {
 		switch {
 		case len(o.Events) > 0:

@@ -1,6 +1,6 @@
 //go:build unix
 
-package runner
+package watch
 
 import (
 	"context"
@@ -15,30 +15,31 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/base/retry"
 )
 
 // watcher is the state of a running `peer watch`.
 type watcher struct {
-	WatchOptions
-	spec      *Spec
+	Options
+	spec      *runner.Spec
 	connector locker.Connector
 	lockers   *locker.Pool // nil without a lock
 	triggers  *triggerQueue
-	sigs      *Signals
+	sigs      *runner.Signals
 	kept      *watchLock // the lock of a failed event, until its next attempt
 }
 
-// Watch implements `peer watch`: it runs COMMAND (the user's program) for each user event, or for
+// Run implements `peer watch`: it runs COMMAND (the user's program) for each user event, or for
 // each change of the cluster's members or of a service's instances, under a lock if spec has a Name.
-func Watch(ctx context.Context, connector locker.Connector, spec *Spec, o WatchOptions) error {
-	w := &watcher{WatchOptions: o, spec: spec, connector: connector, sigs: CatchSignals()}
+func Run(ctx context.Context, connector locker.Connector, spec *runner.Spec, o Options) error {
+	w := &watcher{Options: o, spec: spec, connector: connector, sigs: runner.CatchSignals("")}
 	c, err := connector.Client()
 	if err != nil {
 		return err
 	}
 	if spec.Name != "" {
-		if w.lockers, err = openLockerPool(ctx, connector, spec); err != nil {
+		if w.lockers, err = runner.OpenLockerPool(ctx, connector, spec); err != nil {
 			return err
 		}
 		defer retry.WaitAtMost(locker.CloseTimeout, w.lockers.Close)
@@ -63,8 +64,8 @@ func (w *watcher) run(ctx context.Context) error {
 		case <-retryTimer:
 		case err := <-w.triggers.failed:
 			return err
-		case s := <-w.sigs.exceptReloads:
-			if handleIdleSignal(s) {
+		case s := <-w.sigs.ExceptReloads:
+			if runner.HandleIdleSignal(s) {
 				return exit.BySignal(s)
 			}
 			continue
@@ -73,7 +74,7 @@ func (w *watcher) run(ctx context.Context) error {
 			continue // the snapshot has changed back, or COMMAND has already run for it
 		}
 		if !first && w.Splay > 0 {
-			if s := sleepUnlessSignaled(w.sigs.exceptReloads, rand.N(w.Splay)); s != 0 {
+			if s := runner.SleepUnlessSignaled(w.sigs.ExceptReloads, rand.N(w.Splay)); s != 0 {
 				return exit.BySignal(s)
 			}
 		}
@@ -85,17 +86,17 @@ func (w *watcher) run(ctx context.Context) error {
 		senderMayRetry := ran && current.handler != nil && w.lockers == nil
 		exhausted := w.Attempts > 0 && runs >= w.Attempts
 		switch s := w.sigs.ExitSignal(err); {
-		case w.Once, interruptedAtTerminal(err):
+		case w.Once, runner.InterruptedAtTerminal(err):
 			return err
 		case s != 0:
 			return exit.BySignal(s)
-		case first && err != nil && !retryable(err, ran):
+		case first && err != nil && !runner.Retryable(err, ran):
 			return err
 		case hasSucceeded(err), senderMayRetry, exhausted:
 			if !hasSucceeded(err) && senderMayRetry {
-				w.spec.Out.Note("%s; event %s will not be retried", w.spec.retryReason(err), current.key)
+				w.spec.Out.Note("%s; event %s will not be retried", w.spec.RetryReason(err), current.key)
 			} else if !hasSucceeded(err) {
-				w.spec.Out.Note("%s; event %s is given up after attempt %d", w.spec.retryReason(err), current.key, runs)
+				w.spec.Out.Note("%s; event %s is given up after attempt %d", w.spec.RetryReason(err), current.key, runs)
 			}
 			w.releaseKept()
 			runs = 0
@@ -105,7 +106,7 @@ func (w *watcher) run(ctx context.Context) error {
 			w.triggers.removeEvent(current.key)
 		default:
 			pause := watchBackoff.Jittered(failures)
-			w.spec.Out.Note("%s; retrying in %v", w.spec.retryReason(err), pause.Round(100*time.Millisecond))
+			w.spec.Out.Note("%s; retrying in %v", w.spec.RetryReason(err), pause.Round(100*time.Millisecond))
 			if w.kept != nil && runs == 1 {
 				w.spec.Out.Note("keeping the lock %s, so that other hosts wait until event %s succeeds here", output.Cell(w.spec.Name), current.key)
 			}
@@ -124,7 +125,7 @@ func (w *watcher) run(ctx context.Context) error {
 // hasSucceeded reports whether COMMAND has exited with status 0. It is then not run again, even if its
 // background processes had to be stopped.
 func hasSucceeded(err error) bool {
-	return err == nil || errors.Is(err, errUnfinished)
+	return err == nil || errors.Is(err, runner.ErrUnfinished)
 }
 
 // watchBackoff is the pause after COMMAND has failed.
@@ -140,7 +141,7 @@ func (w *watcher) attempt(ctx context.Context, handledKey string, earlierRuns in
 		return current, false, err
 	}
 	defer in.close()
-	files := streams{stdin: in.r}
+	files := runner.Streams{Stdin: in.r}
 	reply := func() []byte { return nil }
 	if w.Reply {
 		out, err := openReplyCapture(w.spec.Out.Stdout)
@@ -148,16 +149,16 @@ func (w *watcher) attempt(ctx context.Context, handledKey string, earlierRuns in
 			return current, false, err
 		}
 		defer out.w.Close()
-		files.output = out.w
+		files.Output = out.w
 		reply = out.close
 	}
 	lock := w.takeLock()
 	defer w.keepIfHeld(lock)
-	attempt := newAttempt(w.spec, lock.locks, attemptOptions{streams: files})
+	attempt := runner.NewAttempt(w.spec, lock.locks, runner.AttemptOptions{Streams: files})
 	defer attempt.Close()
-	attempt.keepsLockAfter = w.holdsOthersBack
+	attempt.KeepsLockAfter = w.holdsOthersBack
 	if lock.locks != nil && lock.held == nil {
-		lock.held, err = attempt.Acquire(ctx, w.sigs.exceptReloads)
+		lock.held, err = attempt.Acquire(ctx, w.sigs.ExceptReloads)
 		if err != nil {
 			w.lockers.ReopenIfRefused(err, lock.locks)
 			return current, false, err
@@ -178,7 +179,7 @@ func (w *watcher) attempt(ctx context.Context, handledKey string, earlierRuns in
 	if lock.held != nil {
 		err = attempt.Run(ctx, lock.held, ctl)
 	} else {
-		err = attempt.runUnlocked(w.Service, ctl)
+		err = attempt.RunUnlocked(w.Service, ctl)
 	}
 	if out := reply(); current.handler != nil && earlierRuns == 0 {
 		code := exit.OK

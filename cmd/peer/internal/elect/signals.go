@@ -1,12 +1,13 @@
 //go:build unix
 
-package runner
+package elect
 
 import (
 	"context"
 	"syscall"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/app/elector"
 )
 
@@ -15,7 +16,7 @@ import (
 // a leader's COMMAND runs, all signals are forwarded to it, and COMMAND decides whether to exit.
 // Otherwise a terminating signal stops the candidate. If --on-hup is set, SIGHUP instead restarts
 // the COMMANDs, is forwarded to them, or stops the candidate, as the flag says.
-func superviseCandidate(ctx context.Context, candidate *elector.Candidate, commands *commandRunner, sigs *Signals) error {
+func superviseCandidate(ctx context.Context, candidate *elector.Candidate, commands *commandRunner, sigs *runner.Signals) error {
 	cancelled := ctx.Done()
 	for {
 		select {
@@ -24,19 +25,19 @@ func superviseCandidate(ctx context.Context, candidate *elector.Candidate, comma
 		case <-cancelled:
 			cancelled = nil
 			candidate.Stop(context.Cause(ctx))
-		case <-sigs.reloads:
-			if commands.options.OnHUP == HUPRestart {
+		case <-sigs.Reloads:
+			if commands.options.OnHUP == runner.HUPRestart {
 				candidate.RestartWorkers()
 			} else {
 				candidate.ForgetFailures()
 				commands.broadcast(syscall.SIGHUP)
 			}
-		case s := <-sigs.exceptReloads:
+		case s := <-sigs.ExceptReloads:
 			if commands.leaderRunning() && s == syscall.SIGTERM {
 				// Take COMMAND out of load balancing before it gets the signal.
 				candidate.WithdrawInstances()
 			}
-			if !commands.forward(s) && handleIdleSignal(s) {
+			if !commands.forward(s) && runner.HandleIdleSignal(s) {
 				candidate.Stop(exit.BySignal(s))
 			}
 		}

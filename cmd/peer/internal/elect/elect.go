@@ -1,6 +1,6 @@
 //go:build unix
 
-package runner
+package elect
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/cmd/peer/internal/sdnotify"
 	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/internal/app/elector/rules"
@@ -25,14 +26,14 @@ import (
 // another takes about 20 ms of CPU time.
 const yieldInterval = 40 * time.Millisecond
 
-// Elect implements `peer elect`. Without shards, the process waits to become the leader, runs
+// Run implements `peer elect`. Without shards, the process waits to become the leader, runs
 // COMMAND (the user's program) and exits; with --restart it stays a candidate. With shards, it runs
 // one COMMAND for each shard that it owns, until a signal arrives. If Redis or the agent does not
-// answer, Elect waits instead of failing, because a supervisor such as systemd gives up after a few
+// answer, Run waits instead of failing, because a supervisor such as systemd gives up after a few
 // failed starts.
-func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectOptions) error {
-	sigs := catchSignals(o.OnHUP)
-	spec.unignoreStopSignal()
+func Run(ctx context.Context, connector locker.Connector, spec *runner.Spec, o Options) error {
+	sigs := runner.CatchSignals(o.OnHUP)
+	spec.UnignoreStopSignal()
 	spec.Role = api.RoleLeader
 	if o.Shards > 0 {
 		spec.Role = api.RoleShard
@@ -51,15 +52,14 @@ func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectO
 	notes := candidateNotes{spec.Out, systemd}
 	connector = locker.Lasting(connector)
 	lockers, err := awaitAgent(sigs, notes, "holds this candidate's locks", func() (*locker.Pool, error) {
-		return openLockerPool(ctx, connector, spec)
+		return runner.OpenLockerPool(ctx, connector, spec)
 	})
 	if err != nil {
 		return err
 	}
-	defer retry.WaitAtMost(leaveQueueTimeout, lockers.Close)
-	locks := electionLocker{spec: spec, lockers: lockers, role: roleLeader, prefixer: prefixer, systemd: systemd}
+	defer retry.WaitAtMost(runner.LeaveQueueTimeout, lockers.Close)
+	locks := electionLocker{spec: spec, lockers: lockers, prefixer: prefixer, systemd: systemd}
 	if o.Shards > 0 {
-		locks.role = roleShard
 		if locks.stdin, err = os.Open(os.DevNull); err != nil { // shards cannot share a standard input
 			return err
 		}
@@ -71,7 +71,7 @@ func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectO
 		Priority: o.Priority, IgnoresDrain: o.IgnoresDrain, YieldInterval: yieldInterval, Check: o.Check,
 		Locker: locks, Publisher: locks, Run: commands.run, RunWatchesLock: true,
 		Retryable:     staysCandidate,
-		DescribeError: spec.retryReason,
+		DescribeError: spec.RetryReason,
 		Notify:        notes.show,
 	}
 	candidacy := api.Candidacy{ID: cfg.ID, Shards: o.Shards, Service: o.Service, State: &api.CandidateState{}}
@@ -92,7 +92,7 @@ func Elect(ctx context.Context, connector locker.Connector, spec *Spec, o ElectO
 
 // connectSystemd starts sending notifications to systemd on behalf of this process and of COMMAND,
 // if the process runs in a unit with a notification socket.
-func connectSystemd(spec *Spec, o ElectOptions) *sdnotify.Unit {
+func connectSystemd(spec *runner.Spec, o Options) *sdnotify.Unit {
 	unit, err := sdnotify.Start(spec.Environ, sdnotify.Config{Election: spec.Name, Shards: o.Shards, ReadyAtStart: o.ReadyAtStart})
 	if err != nil {
 		spec.Out.Note("failed to relay COMMAND's notifications, so systemd gets them only with NotifyAccess=all: %v", err)
@@ -102,7 +102,7 @@ func connectSystemd(spec *Spec, o ElectOptions) *sdnotify.Unit {
 
 // awaitOutput waits until the output of all COMMANDs is written. A terminating signal ends the
 // wait, in case the output is blocked.
-func awaitOutput(p *prefixer, sigs *Signals) {
+func awaitOutput(p *prefixer, sigs *runner.Signals) {
 	written := make(chan struct{})
 	go func() { // if the output is blocked, this goroutine lasts until the process exits
 		defer close(written)
@@ -112,8 +112,8 @@ func awaitOutput(p *prefixer, sigs *Signals) {
 		select {
 		case <-written:
 			return
-		case s := <-sigs.exceptReloads:
-			if handleIdleSignal(s) {
+		case s := <-sigs.ExceptReloads:
+			if runner.HandleIdleSignal(s) {
 				return
 			}
 		}
@@ -122,7 +122,7 @@ func awaitOutput(p *prefixer, sigs *Signals) {
 
 // campaign asks the agent to announce this process as a candidate.
 func campaign(
-	ctx context.Context, connector locker.Connector, name string, candidacy api.Candidacy, sigs *Signals, notes candidateNotes,
+	ctx context.Context, connector locker.Connector, name string, candidacy api.Candidacy, sigs *runner.Signals, notes candidateNotes,
 ) (*api.Campaign, error) {
 	client, err := connector.Client()
 	if err != nil {
@@ -133,11 +133,11 @@ func campaign(
 	})
 }
 
-// awaitAgent is retryWhileAgentIsDown for a candidate, which waits without a limit and says so. purpose says what
+// awaitAgent is RetryWhileAgentIsDown for a candidate, which waits without a limit and says so. purpose says what
 // the agent is needed for.
-func awaitAgent[T any](sigs *Signals, notes candidateNotes, purpose string, call func() (*T, error)) (*T, error) {
+func awaitAgent[T any](sigs *runner.Signals, notes candidateNotes, purpose string, call func() (*T, error)) (*T, error) {
 	lastReason := ""
-	result, err := retryWhileAgentIsDown(sigs, call, func(why error) bool {
+	result, err := runner.RetryWhileAgentIsDown(sigs, call, func(why error) bool {
 		if lastReason != why.Error() {
 			lastReason = why.Error()
 			notes.out.Note("waiting for the agent, which %s: %v", purpose, why)
