@@ -41,7 +41,9 @@
 //     after each pair, so that noise affects them equally. A cancelable context has
 //     its own rows, because a call must then be able to return before Redis
 //     responds;
-//   - throughput: one client, 64 goroutines with a lock of their own each;
+//   - local and lan: one client with 1 to 64 goroutines, each with a lock of its own
+//     and a cancelable context. For lan, a proxy in this process adds 1 ms to each
+//     round trip. The products alternate four times for each figure;
 //   - contention: 64 clients on one lock. The index is Jain's, (Σx)²/(n·Σx²) of
 //     how often each got it: 1 is fair, 1/n is one client all the time. Round
 //     trips are what redis-server read from sockets (total_reads_processed);
@@ -61,6 +63,9 @@
 //   - allocs: heap allocations for an acquire and a release, of all goroutines;
 //   - burst and shared, for ours only: goroutines of one client wait for 4 s, and
 //     do nothing under the lock. Redis's time is that of INFO commandstats.
+//
+// With -agents, the command prints the rows local and lan for programs in Go,
+// Python and Node that lock through an agent. That also needs python3 and node.
 //
 // Figures are medians over the rounds, with the minimum and maximum. The ratio is
 // the median of each round's ratio. Results depend on the machine and its load, so

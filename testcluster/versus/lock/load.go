@@ -6,9 +6,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
-	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 )
 
@@ -46,42 +44,6 @@ func pairs(ctx context.Context, l *lab) error {
 		l.report("pair-ctx", p, inMicros(percentile(took[1][i], 50)))
 	}
 	return nil
-}
-
-// throughput has 64 goroutines of one client take locks of their own.
-func throughput(ctx context.Context, l *lab) error {
-	return l.inTurn(func(p product) error {
-		team, end, err := l.team(ctx, p, 1)
-		if err != nil {
-			return err
-		}
-		defer end()
-		burst := func(under context.Context, d time.Duration) (float64, error) {
-			var n atomic.Int64
-			begun := time.Now()
-			err := crowd(64, func(i int) error {
-				key := p.name + strconv.Itoa(i)
-				for ; time.Since(begun) < d; n.Add(1) {
-					if err := team[0].pair(under, key); err != nil {
-						return err
-					}
-				}
-				return nil
-			})
-			return float64(n.Load()) / time.Since(begun).Seconds(), err
-		}
-		if _, err := burst(ctx, l.slice/10); err != nil {
-			return err
-		}
-		rate, err1 := burst(context.Background(), l.slice)
-		under, err2 := burst(ctx, l.slice)
-		if err := errors.Join(err1, err2); err != nil {
-			return err
-		}
-		l.report("ops", p, rate)
-		l.report("ops-ctx", p, under)
-		return nil
-	})
 }
 
 // crowd runs f on n goroutines.

@@ -97,7 +97,7 @@ func TestEveryProductHasAFigureInEachRow(t *testing.T) {
 	}
 	if testing.Short() {
 		// Run only the rows without long waits.
-		s.rows = []string{"pair-p50", "ops", "hand-p50", "gone", "allocs"}
+		s.rows = []string{"pair-p50", "local-4", "hand-p50", "gone", "allocs"}
 	}
 	table, begun := newTable(), time.Now()
 	if err := measure(t.Context(), s, table); err != nil {
@@ -110,6 +110,7 @@ func TestEveryProductHasAFigureInEachRow(t *testing.T) {
 		for _, id := range sc.rows {
 			for _, p := range products {
 				measured := sc.name != "growth" || p.name == ours
+				measured = measured && (sc.name != "rates" || s.wants(id))
 				if measured && len(table.of[id][p.name]) != 1 {
 					t.Errorf("row %s has %d figures of %s, want 1", id, len(table.of[id][p.name]), p.name)
 				}

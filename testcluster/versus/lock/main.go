@@ -7,6 +7,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"log"
 	"os"
 	"os/signal"
 	"slices"
@@ -18,6 +19,12 @@ import (
 func main() {
 	if job := os.Getenv(waiterEnv); job != "" {
 		os.Exit(waiter(job))
+	}
+	if os.Getenv(callersEnv) != "" {
+		if err := goCallers(); err != nil {
+			log.Fatal(err)
+		}
+		return
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -33,15 +40,19 @@ func main() {
 type settings struct {
 	rows     []string
 	products []product
+	agents   []string
 	rounds   int
 	slice    time.Duration
 	idle     time.Duration
 	md, list bool
 }
 
+// wants reports whether the row id is to be measured.
+func (s settings) wants(id string) bool { return len(s.rows) == 0 || slices.Contains(s.rows, id) }
+
 func parse(args []string) (settings, error) {
 	var s settings
-	var ids, names string
+	var ids, names, agents string
 	f := flag.NewFlagSet("lock", flag.ContinueOnError)
 	f.Usage = func() {
 		fmt.Fprint(f.Output(), "lock measures the lock of peer beside others, on a redis-server of its own.\n\n"+
@@ -50,9 +61,10 @@ func parse(args []string) (settings, error) {
 	}
 	f.StringVar(&ids, "rows", "", "measure only these `ROWS`, comma-separated (see -list)")
 	f.StringVar(&names, "products", "", "measure only these `PRODUCTS`, comma-separated (default all)")
+	f.StringVar(&agents, "agents", "", "instead of the rows, measure Go, Python and Node through these peer `BINARIES`, comma-separated")
 	f.BoolVar(&s.list, "list", false, "list the rows and end")
 	f.IntVar(&s.rounds, "n", 3, "take `N` figures of each row")
-	f.DurationVar(&s.slice, "t", 2*time.Second, "measure each product for `D` a round, where a row takes a while")
+	f.DurationVar(&s.slice, "t", time.Second, "measure each product for `D` a round, where a row takes a while")
 	f.DurationVar(&s.idle, "idle", 10*time.Second, "watch idle waiters for `D`")
 	f.BoolVar(&s.md, "md", false, "print Markdown")
 	if err := f.Parse(args); err != nil {
@@ -64,6 +76,9 @@ func parse(args []string) (settings, error) {
 	var errs []error
 	if ids != "" {
 		s.rows = strings.Split(ids, ",")
+	}
+	if agents != "" {
+		s.agents = strings.Split(agents, ",")
 	}
 	for _, id := range s.rows {
 		if _, ok := rowOf(id); !ok {
@@ -97,6 +112,9 @@ func run(ctx context.Context, args []string) error {
 			fmt.Printf("%-15s %s\n", r.id, r.title)
 		}
 		return nil
+	}
+	if len(s.agents) > 0 {
+		return compareAgents(ctx, s)
 	}
 	t := newTable()
 	err = measure(ctx, s, t)
@@ -137,7 +155,7 @@ type scenario struct {
 
 var scenarios = []scenario{
 	{"pairs", []string{"pair-p50", "pair-p99", "pair-ctx"}, pairs, time.Minute},
-	{"throughput", []string{"ops", "ops-ctx"}, throughput, 4 * time.Minute},
+	{"rates", rateRowIDs(), rates, 4 * time.Minute},
 	{"contention", []string{"jain", "trips", "calls"}, contention, 4 * time.Minute},
 	{"hand-over", []string{"hand-p50", "hand-p99", "hand-rate"}, handOver, 4 * time.Minute},
 	{"idle", []string{"idle", "idle-conns", "idle-one", "idle-one-conns"}, idle, time.Minute},

@@ -3,21 +3,25 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"net"
+	"os"
 	"sync"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // proxy stands before a server: it delays, or holds all bytes back, as a cut
 // cable does, without ending a stream.
 //
-// Goroutines: one that accepts, and four for each stream; close waits for all.
+// Goroutines: one that accepts, and up to four for each stream; close waits for all.
 type proxy struct {
 	addr   string
 	to     string
-	delay  time.Duration // each way
+	delay  time.Duration // of the bytes to the server
 	l      net.Listener
 	wg     sync.WaitGroup
 	ctx    context.Context // ends with the proxy
@@ -31,7 +35,7 @@ func startProxy(to string, rtt time.Duration) (*proxy, error) {
 	if err != nil {
 		return nil, fmt.Errorf("start proxy: %w", err)
 	}
-	p := &proxy{addr: l.Addr().String(), to: to, delay: rtt / 2, l: l, cut: make(chan struct{})}
+	p := &proxy{addr: l.Addr().String(), to: to, delay: rtt, l: l, cut: make(chan struct{})}
 	p.stall = sync.OnceFunc(func() { close(p.cut) })
 	p.ctx, p.cancel = context.WithCancel(context.Background())
 	p.wg.Go(func() {
@@ -67,8 +71,8 @@ func (p *proxy) join(c net.Conn) {
 		s.Close()
 	})()
 	var wg sync.WaitGroup
-	wg.Go(func() { defer cancel(); p.carry(ctx, c, s) })
-	wg.Go(func() { defer cancel(); p.carry(ctx, s, c) })
+	wg.Go(func() { defer cancel(); p.carry(ctx, c, s, p.delay) })
+	wg.Go(func() { defer cancel(); p.carry(ctx, s, c, 0) })
 	wg.Wait()
 }
 
@@ -77,42 +81,85 @@ type parcel struct {
 	due  time.Time
 }
 
-func (p *proxy) carry(ctx context.Context, from, to net.Conn) {
+// carry copies one direction of a stream, and delivers each read after delay.
+func (p *proxy) carry(ctx context.Context, from, to net.Conn, delay time.Duration) {
+	if delay == 0 {
+		readAll(from, func(data []byte) bool { return p.deliver(ctx, to, data) })
+		return
+	}
+	clock, err := newAlarm()
+	if err != nil {
+		say("proxy: %v", err)
+		return
+	}
+	defer clock.file.Close()
 	parcels := make(chan parcel, 256)
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		defer close(parcels)
-		for {
-			b := make([]byte, 16<<10)
-			n, err := from.Read(b)
-			if err != nil {
-				return
-			}
+		readAll(from, func(data []byte) bool {
 			select {
-			case parcels <- parcel{b[:n], time.Now().Add(p.delay)}:
+			case parcels <- parcel{bytes.Clone(data), time.Now().Add(delay)}:
+				return true
 			case <-ctx.Done():
-				return
+				return false
 			}
-		}
+		})
 	})
 	defer wg.Wait()
 	defer from.Close()
 	for b := range parcels {
-		if wait := time.Until(b.due); wait > 0 {
-			select {
-			case <-time.After(wait):
-			case <-ctx.Done():
-				return
-			}
-		}
-		select {
-		case <-p.cut:
-			<-ctx.Done()
-			return
-		default:
-		}
-		if _, err := to.Write(b.data); err != nil {
+		clock.sleepUntil(b.due)
+		if !p.deliver(ctx, to, b.data) {
 			return
 		}
 	}
+}
+
+// readAll passes on each read, until one fails or next returns false.
+func readAll(from net.Conn, next func([]byte) bool) {
+	buffer := make([]byte, 16<<10)
+	for {
+		n, err := from.Read(buffer)
+		if err != nil || !next(buffer[:n]) {
+			return
+		}
+	}
+}
+
+// deliver writes data, and reports whether the stream continues.
+func (p *proxy) deliver(ctx context.Context, to net.Conn, data []byte) bool {
+	select {
+	case <-p.cut:
+		<-ctx.Done()
+		return false
+	default:
+	}
+	_, err := to.Write(data)
+	return err == nil
+}
+
+// An alarm is a timer of the kernel. Go's own timers fire up to a millisecond late in an idle process.
+type alarm struct {
+	fd   int
+	file *os.File
+}
+
+func newAlarm() (alarm, error) {
+	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
+	if err != nil {
+		return alarm{}, fmt.Errorf("create a timer: %w", err)
+	}
+	return alarm{fd, os.NewFile(uintptr(fd), "timer")}, nil
+}
+
+func (a alarm) sleepUntil(t time.Time) {
+	left := time.Until(t)
+	if left <= 0 {
+		return
+	}
+	// Neither call can fail while the file is open.
+	_ = unix.TimerfdSettime(a.fd, 0, &unix.ItimerSpec{Value: unix.NsecToTimespec(int64(left))}, nil)
+	var expirations [8]byte
+	_, _ = a.file.Read(expirations[:])
 }

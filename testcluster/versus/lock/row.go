@@ -28,12 +28,10 @@ type row struct {
 }
 
 // rows are the lines of the table, in its order.
-var rows = []row{
+var rows = append(rateRows(), []row{
 	{"pair-p50", "acquire + release of a free lock, p50", micros},
 	{"pair-p99", "the same, p99", micros},
 	{"pair-ctx", "the same, p50, under a context that can end", micros},
-	{"ops", "64 goroutines, 64 locks, pairs a second", perSecond},
-	{"ops-ctx", "the same, under a context that can end", perSecond},
 	{"jain", "64 clients, 1 lock: Jain's index", fraction},
 	{"trips", "the same: round trips an acquisition", pieces},
 	{"calls", "the same: commands sent an acquisition", pieces},
@@ -56,7 +54,7 @@ var rows = []row{
 	{"burst-10000", "the same with 10,000", millis},
 	{"shared-100", "Redis's time for a shared acquisition beside 100 holders", micros},
 	{"shared-3000", "the same beside 3,000", micros},
-}
+}...)
 
 func rowOf(id string) (row, bool) {
 	i := slices.IndexFunc(rows, func(r row) bool { return r.id == id })
