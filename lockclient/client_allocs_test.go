@@ -12,7 +12,7 @@ import (
 
 // An uncontended Acquire and Release stay within an allocation limit, of which the pipeline with the
 // two INFO commands takes 15. A cancellable context adds
-// four allocations per call, for a goroutine and a channel. A slow reply adds them too, so the test
+// two allocations per call, for a channel. A slow reply adds them too, so the test
 // uses the best of many short rounds.
 func TestAcquireReleaseAllocationsAreBounded(t *testing.T) {
 	c := locktest.StartRedis(t).Client(t)
@@ -20,7 +20,7 @@ func TestAcquireReleaseAllocationsAreBounded(t *testing.T) {
 	for name, ctx := range map[string]context.Context{"no end": context.Background(), "can end": t.Context()} {
 		most := 44.0
 		if ctx.Done() != nil {
-			most += 2 * 4
+			most += 2 * 2
 		}
 		pair := func() {
 			l, err := c.Acquire(ctx, "demo")

@@ -92,6 +92,7 @@ type Backend struct {
 	cancel         context.CancelFunc
 	disconnectOnce sync.Once
 	tasks          task.Group
+	senders        senders
 
 	// mayHideCluster is true while the user-supplied client may hide a ClusterClient, see
 	// hiddencluster.go.
@@ -130,6 +131,7 @@ func Open(cfg Config) (*Backend, error) {
 		b.Addr = "behind Config.Redis"
 	}
 	b.health.b = b
+	b.senders.idle = make(chan *batch)
 	b.subs = subscriptions{b: b, channels: map[string]*Channel{}, byServer: map[*Server]*subscriber{}}
 	if b.rdb == nil {
 		b.rdb = b.newClient()

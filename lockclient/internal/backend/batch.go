@@ -12,9 +12,8 @@ import (
 )
 
 // A lane is a queue of calls with one priority. Calls are sent in batches (pipelines). In the
-// ordinary lane a batch normally waits for the previous batch, so one connection is enough; the
-// calls that are queued meanwhile form the next batch. Urgent calls (renewals) never wait for
-// ordinary ones.
+// ordinary lane, the calls that are queued while a batch is in flight form the next batch, unless
+// overlap.go lets them go at once. Urgent calls (renewals) never wait for ordinary ones.
 type lane int
 
 const (
@@ -23,16 +22,8 @@ const (
 	confirmedLane // see DoConfirmed
 )
 
-const (
-	// maxUrgentBatches is how many urgent batches may be in flight to one server.
-	maxUrgentBatches = 4
-	// A Redis that answers within fastRoundTrip would be idle while the client reads the replies to
-	// a large batch and prepares the next. So such a server gets batches of fullBatchSize calls, up
-	// to maxFullBatches at a time.
-	fastRoundTrip  = 10 * time.Millisecond
-	fullBatchSize  = 16
-	maxFullBatches = 3
-)
+// maxUrgentBatches is how many urgent batches may be in flight to one server.
+const maxUrgentBatches = 4
 
 // maxResends is how often a command is resent at once. One more attempt is allowed for each idle
 // connection, because they may all be stale, and go-redis drops only the one that has failed.
@@ -56,6 +47,8 @@ type Server struct {
 	sawNoScript bool         // the server has answered NOSCRIPT
 	demoted     bool         // the server has answered as a replica, and not as a primary since
 	watchdog    watchdog
+	overlap     overlap
+	gatherers   int // senders that will form the next ordinary batch, see gather
 }
 
 // A batch is a group of calls that are sent in one pipeline.
@@ -63,6 +56,8 @@ type batch struct {
 	calls []*call
 	cmds  []redis.Cmder
 	began time.Time
+
+	overlaps bool // it has been in flight beside another ordinary batch; guarded by Server.mu
 
 	wait        *attemptCmd    // follows cmds; nil unless a call has a Confirmation
 	waitTimeout time.Duration  // how long wait may block
@@ -153,43 +148,55 @@ func (s *Server) enqueue(calls ...*call) (bt *batch, alone bool) {
 	c := calls[0]
 	s.queues[c.lane] = append(s.queues[c.lane], calls...)
 	s.armWatchdog(c.probeAfter)
-	bt = s.nextBatch(c.lane)
+	bt = s.nextBatches(c.lane)
 	return bt, bt != nil && len(bt.calls) == 1 && len(s.inFlight) == 1
 }
 
-// startBatch runs bt, if it is not nil, on a new goroutine, followed by the batches that are queued
-// in its lane meanwhile.
-func (s *Server) startBatch(bt *batch) {
-	if bt != nil {
-		s.b.tasks.Go(func() {
-			for next := bt; next != nil; {
-				next = s.runBatch(next)
-			}
-		})
+// admit returns how many of the first calls in the queue of lane l may be sent now. The caller holds s.mu.
+func (s *Server) admit(l lane, now time.Time) int {
+	queue := s.queues[l]
+	if l == ordinaryLane {
+		if s.gatherers > 0 {
+			return 0
+		}
+		return s.overlap.admit(queue, now, time.Duration(s.b.lastRoundTrip.Load()))
 	}
+	free := maxUrgentBatches
+	if l == confirmedLane {
+		free = maxConcurrentWaits
+	}
+	for _, bt := range s.inFlight {
+		if bt.calls[0].lane == l {
+			free--
+		}
+	}
+	if free <= 0 {
+		return 0
+	}
+	return len(queue)
+}
+
+// nextBatches returns the result of nextBatch, and starts any further batches that lane l may send. The
+// caller holds s.mu.
+func (s *Server) nextBatches(l lane) *batch {
+	first := s.nextBatch(l)
+	for further := first; further != nil; {
+		further = s.nextBatch(l)
+		s.startBatch(further)
+	}
+	return first
 }
 
 // nextBatch takes the next batch from the queue of lane l and marks it as in flight. It returns nil
 // if the queue is empty or too many batches are in flight. The caller holds s.mu.
 func (s *Server) nextBatch(l lane) *batch {
 	queue := s.queues[l]
-	inFlight := 0
-	for _, bt := range s.inFlight {
-		if bt.calls[0].lane == l {
-			inFlight++
-		}
+	if len(queue) == 0 {
+		return nil
 	}
-	n := len(queue)
-	maxInFlight := 1
-	if l == urgentLane {
-		maxInFlight = maxUrgentBatches
-	} else if l == confirmedLane {
-		maxInFlight = maxConcurrentWaits
-	} else if took := time.Duration(s.b.lastRoundTrip.Load()); n >= fullBatchSize && took > 0 && took < fastRoundTrip {
-		n = fullBatchSize
-		maxInFlight = maxFullBatches
-	}
-	if n == 0 || inFlight >= maxInFlight || s.b.lifetime.Err() != nil {
+	now := time.Now()
+	n := s.admit(l, now)
+	if n == 0 || s.b.lifetime.Err() != nil {
 		return nil
 	}
 	if s.addr != "" { // a Cluster cannot route commands without a key
@@ -197,7 +204,7 @@ func (s *Server) nextBatch(l lane) *batch {
 			n = i
 		}
 	}
-	bt := &batch{began: time.Now(), ctx: s.b.lifetime}
+	bt := &batch{began: now, ctx: s.b.lifetime}
 	if len(queue) == 1 {
 		bt.calls = append(bt.oneCall[:0], queue[0])
 		bt.cmds = bt.oneCmd[:]
@@ -214,6 +221,9 @@ func (s *Server) nextBatch(l lane) *batch {
 	bt.addWait(s.b.lifetime)
 	bt.addIdentity(s.b.lifetime)
 	s.inFlight = append(s.inFlight, bt)
+	if l == ordinaryLane {
+		s.overlap.begin(bt)
+	}
 	for i, c := range bt.calls {
 		c.batch = bt
 		c.result.Delay = bt.began.Sub(c.queuedAt)
@@ -320,15 +330,20 @@ func (s *Server) runBatch(bt *batch) *batch {
 	if wrote {
 		s.refusals.recordWrite()
 	}
+	var roundTrip time.Duration
 	if slices.Contains(errs, nil) { // update the health before any caller gets its result
 		if bt.wait == nil { // otherwise the time is that of the replicas
 			roundTrips := 1 + len(bt.calls)/callsPerTrip
-			b.lastRoundTrip.Store(int64(time.Since(bt.began)) / int64(roundTrips))
+			roundTrip = time.Since(bt.began) / time.Duration(roundTrips)
+			b.lastRoundTrip.Store(int64(roundTrip))
 		}
 		s.outage.recordReply()
 		b.health.recordReply(wrote)
 	}
 	s.mu.Lock()
+	if roundTrip > 0 {
+		s.overlap.recordRoundTrip(len(bt.calls), roundTrip)
+	}
 	promoted := s.demoted && wrote
 	stillDemoted := s.demoted && !wrote
 	s.demoted = demoted || stillDemoted
@@ -360,6 +375,9 @@ func (s *Server) finishBatch(bt *batch, errs []error) *batch {
 		bt.cancel()
 	}
 	l := bt.calls[0].lane
+	if l == ordinaryLane {
+		s.overlap.end(bt)
+	}
 	later := s.queues[l]
 	s.queues[l] = nil // calls that are resent go before the later ones
 	var confirmed int
@@ -394,14 +412,18 @@ func (s *Server) finishBatch(bt *batch, errs []error) *batch {
 	} else {
 		s.queues[l] = append(s.queues[l], later...)
 	}
-	return s.nextBatch(l)
+	isShared := len(bt.calls)+len(later) > 1
+	if l == ordinaryLane && isShared {
+		s.gather()
+	}
+	return s.nextBatches(l)
 }
 
 // endsCall reports whether err, from c's attempt in bt, becomes the result of c, with no resend.
 func (s *Server) endsCall(c *call, bt *batch, err error) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return c.batch == bt && !c.shouldResend(err)
+	return c.batch == bt && !c.shouldResend(err) && !bt.lacksConnection(err)
 }
 
 // shouldResend reports whether to resend c at once after err. That is the case if its connection
@@ -435,7 +457,9 @@ func (s *Server) completeOrRequeue(c *call, bt *batch, value any, err error) {
 		clear(s.sentScripts)
 		s.sawNoScript = true
 	}
-	if !c.shouldResend(err) {
+	if bt.lacksConnection(err) {
+		s.overlap.serialUntil = time.Now().Add(serialAfterRefusal)
+	} else if !c.shouldResend(err) {
 		c.end(value, err)
 		return
 	}

@@ -13,9 +13,8 @@ import (
 )
 
 // maxConcurrentWaits bounds the connections to a server that Replicate blocks with WAIT, and likewise
-// those of DoConfirmed. Its sum with maxUrgentBatches and maxFullBatches must not exceed 10, the default
-// size of go-redis's pipeline pool. A client that uses both kinds of WAIT can need 13, so a user-supplied
-// client then needs a larger pool, or a batch may have to wait for a connection.
+// those of DoConfirmed. With maxUrgentBatches and maxOverlapping, a client needs up to 11 connections, or 14 if
+// it uses both kinds of WAIT. go-redis's pipeline pool has 10 by default, and then falls back to its other pool.
 const maxConcurrentWaits = 3
 
 // A waitQueue gathers the callers of Replicate, so that one WAIT command of Redis, which waits for
