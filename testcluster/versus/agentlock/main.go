@@ -2,20 +2,16 @@
 // method as ../python/free_lock.py, and ../python/lock.py runs both.
 //
 // PEER_HTTP_ADDR is the path of the agent's socket, and PEER_REDIS_URL is the agent's Redis. The
-// output is a JSON array with the median microseconds of agent/api, a bare socket, redislock, the
-// floor (see floor.go) and lockclient, followed by the locks a second that 32 callers of Do achieve.
+// output is a JSON array with the median microseconds of agent/api, a bare socket, redislock and
+// lockclient.
 package main
 
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"flag"
-	"fmt"
 	"log"
 	"os"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/bsm/redislock"
@@ -34,11 +30,6 @@ const (
 )
 
 func main() {
-	isFloor := flag.Bool("serve-floor", false, "act as the floor's server, which the benchmark starts itself")
-	flag.Parse()
-	if *isFloor {
-		log.Fatal(serveFloor())
-	}
 	if err := run(); err != nil {
 		log.Fatal(err)
 	}
@@ -64,21 +55,15 @@ func run() error {
 	defer rdb.Close()
 	locker := redislock.New(rdb)
 
-	floor, err := startFloor(os.Getenv("PEER_HTTP_ADDR") + ".floor")
-	if err != nil {
-		return err
-	}
-	defer floor.stop()
 	locks, err := lockclient.Start(lockclient.Config{URL: os.Getenv("PEER_REDIS_URL")})
 	if err != nil {
 		return err
 	}
 	defer locks.Close()
 
-	do := func(name string) error {
-		return agent.Do(ctx, name, api.LockOptions{}, func(context.Context, uint64) error { return nil })
+	withPackage := func() error {
+		return agent.Do(ctx, lockName, api.LockOptions{}, func(context.Context, uint64) error { return nil })
 	}
-	withPackage := func() error { return do(lockName) }
 	withLockclient := func() error {
 		lock, err := locks.Acquire(ctx, lockName)
 		if err != nil {
@@ -93,32 +78,11 @@ func run() error {
 		}
 		return lock.Release(ctx)
 	}
-	medians, err := medianMicroseconds(withPackage, socket.acquireAndRelease, direct, floor.acquireAndRelease, withLockclient)
+	medians, err := medianMicroseconds(withPackage, socket.acquireAndRelease, direct, withLockclient)
 	if err != nil {
 		return err
 	}
-	rate, err := locksPerSecond(do)
-	if err != nil {
-		return err
-	}
-	return json.NewEncoder(os.Stdout).Encode(append(medians, rate))
-}
-
-// locksPerSecond runs concurrent callers, each with a lock of its own.
-func locksPerSecond(lock func(name string) error) (int64, error) {
-	const callers, locksEach = 32, 150
-	errs := make([]error, callers)
-	var all sync.WaitGroup
-	start := time.Now()
-	for i := range callers {
-		all.Go(func() {
-			for n := 0; n < locksEach && errs[i] == nil; n++ {
-				errs[i] = lock(fmt.Sprint(lockName, i))
-			}
-		})
-	}
-	all.Wait()
-	return int64(callers * locksEach / time.Since(start).Seconds()), errors.Join(errs...)
+	return json.NewEncoder(os.Stdout).Encode(medians)
 }
 
 // medianMicroseconds runs the variants in alternating batches, so that noise affects them equally.

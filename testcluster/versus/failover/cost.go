@@ -35,11 +35,11 @@ func compareCosts(ctx context.Context, rounds int) (err error) {
 	libraries := []library{
 		{"ours, `allow_two_holders`", s.peerPair(inMemory, true)},
 		{"ours", s.peerPair(inMemory, false)},
+		{"ours, through Sentinel", s.peerPair(s.startSentinels(), false)},
 		{"redsync on three servers", redsyncPair(s.startIndependent())},
 		{"ours, with `appendfsync always`", s.peerPair(onDisk, false)},
-		// Asking the Raft leader spares these two a hop.
+		// Asking the Raft leader spares etcd a hop.
 		{"etcd on three servers", s.etcdPair(s.startEtcd())},
-		{"Consul on three servers", s.consulPair(s.startConsul())},
 	}
 	if s.err != nil {
 		return nil // close reports it

@@ -18,7 +18,7 @@ import (
 // that has both the leader's command and the primary or the Raft leader. The products run at the same
 // time on separate sites.
 const (
-	ttl           = 15 * time.Second // `consul lock` cannot change it
+	ttl           = 15 * time.Second
 	renewInterval = ttl / 3
 	// requestTimeout limits each request for a free lock. They overlap, so one that hangs delays no other.
 	requestTimeout = time.Second
@@ -46,10 +46,6 @@ var products = []product{
 	{"etcd's `concurrency.Mutex`", func(s *site) setUp {
 		leader := s.startEtcd()
 		return setUp{leader, supervised("/proc/1/exe -lead " + worker), s.etcdPair((leader + 1) % hostCount)}
-	}},
-	{"`consul lock`", func(s *site) setUp {
-		leader := s.startConsul()
-		return setUp{leader, supervised("consul lock -shell=false job " + worker), s.consulPair((leader + 1) % hostCount)}
 	}},
 }
 

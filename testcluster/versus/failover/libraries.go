@@ -4,10 +4,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
-	"errors"
-	"fmt"
-	"net/http"
 
 	"github.com/go-redsync/redsync/v4"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
@@ -55,24 +51,3 @@ func redsyncPair(addrs []string) pair {
 	}
 }
 
-// consulPair uses one session for all locks, which leaves two writes for each.
-func (s *site) consulPair(host int) pair {
-	url := s.consulURL(host)
-	var session struct{ ID string }
-	s.do(func() error {
-		reply, err := callConsul(context.Background(), http.MethodPut, url+"/session/create", `{"TTL": "1h"}`)
-		if err != nil {
-			return err
-		}
-		return json.Unmarshal([]byte(reply), &session)
-	})
-	return func(ctx context.Context, key string) error {
-		for _, operation := range []string{"acquire", "release"} {
-			reply, err := callConsul(ctx, http.MethodPut, fmt.Sprintf("%s/kv/%s?%s=%s", url, key, operation, session.ID), "")
-			if err != nil || reply != "true" {
-				return errors.Join(err, fmt.Errorf("%s %s: got %q", operation, key, reply))
-			}
-		}
-		return nil
-	}
-}

@@ -6,7 +6,7 @@
 //	failover [-n ROUNDS] [-only cost|faults|reboots]
 //
 // cost.go, faults.go and reboot.go describe the tables. The command runs in network and PID namespaces of its
-// own, so it needs root, ip and unshare. peer, redis-server, redis-cli and consul must be on the PATH.
+// own, so it needs root, ip and unshare. peer, redis-server and redis-cli must be on the PATH.
 // It builds etcd itself.
 package main
 
@@ -33,7 +33,7 @@ func main() {
 	if *rounds < 1 || !slices.Contains([]string{"", "cost", "faults", "reboots"}, *only) {
 		log.Fatal("want -n of at least 1, and -only cost, faults or reboots")
 	}
-	for _, program := range []string{"peer", "redis-server", "redis-cli", "consul"} {
+	for _, program := range []string{"peer", "redis-server", "redis-cli"} {
 		if _, err := exec.LookPath(program); err != nil {
 			log.Fatal(err)
 		}

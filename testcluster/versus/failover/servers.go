@@ -3,11 +3,7 @@
 package main
 
 import (
-	"context"
 	"fmt"
-	"io"
-	"net/http"
-	"strings"
 )
 
 // redisServer starts a Redis that keeps its data only in memory.
@@ -57,49 +53,4 @@ func (s *site) startIndependent() (addrs []string) {
 		addrs = append(addrs, s.ip(host)+":6380")
 	}
 	return addrs
-}
-
-// startConsul starts a Consul server on each host, with the default timing. It returns the host of
-// their Raft leader.
-func (s *site) startConsul() (leader int) {
-	for host := range hostCount {
-		s.start(host, fmt.Sprintf("exec consul agent -server -bootstrap-expect 3 -node %s -bind %s -client 0.0.0.0 -data-dir consul "+
-			"-retry-join %s -retry-interval 1s -hcl 'disable_update_check = true'", s.name(host), s.ip(host), s.ip(0)))
-	}
-	for host := range hostCount {
-		s.awaitScript("consul lock -http-addr " + s.ip(host) + ":8500 ready true")
-	}
-	s.await("Consul's leader", func() bool {
-		address, _ := callConsul(context.Background(), http.MethodGet, s.consulURL(0)+"/status/leader", "")
-		for leader = range hostCount {
-			if strings.Contains(address, s.ip(leader)+":") {
-				return true
-			}
-		}
-		return false
-	})
-	return leader
-}
-
-func (s *site) consulURL(host int) string { return "http://" + s.ip(host) + ":8500/v1" }
-
-// consulClient keeps a connection for each goroutine, and uses no proxy.
-var consulClient = &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: goroutines}}
-
-// callConsul sends a request to Consul's HTTP API, and returns the body of the response.
-func callConsul(ctx context.Context, method, url, body string) (string, error) {
-	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
-	if err != nil {
-		return "", err
-	}
-	resp, err := consulClient.Do(req)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	reply, err := io.ReadAll(resp.Body)
-	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s: %s: %s", url, resp.Status, reply)
-	}
-	return strings.TrimSpace(string(reply)), err
 }

@@ -18,7 +18,7 @@ import (
 
 const (
 	hostCount = 3
-	// stepTimeout is twice the longest wait here, which is for Consul's next leader.
+	// stepTimeout is several times the longest wait here, which is for a lock after a failover.
 	stepTimeout = 150 * time.Second
 )
 

@@ -3,19 +3,11 @@
 // row for each measurement: peer's figure, serf's, and their ratio.
 //
 //	cd testcluster/versus
-//	go run ./gossip                    # everything, an hour and a quarter
-//	go run ./gossip -rows kill,stop    # some rows
+//	go run ./gossip                    # all rows
+//	go run ./gossip -rows kill,cable   # some rows
 //	go run ./gossip -list              # which there are
 //	go run ./gossip -md                # as Markdown
-//	go run ./gossip -rows churn-rss    # ten minutes of trouble, not in the usual run
-//	go run ./gossip -sizes 3,10,30,100 -plot size.svg
-//	go run ./gossip -broken 2m         # a half-broken host, beside bare memberlist too
 //	go run ./gossip -mass 50,200       # start, partition and healing of many agents
-//
-// It also plots package cluster's measurements of larger, simulated clusters:
-//
-//	PEER_TEST_TIER=long go test -C ../.. -v -timeout 0 -run TestScale -bench OneEvent ./cluster >figures
-//	go run ./gossip -simulated figures -plot simulated.svg
 //
 // serf is built at the version in this module's go.mod, and runs with its LAN
 // profile. peer is built from this repository, and runs with its defaults. Neither
@@ -50,7 +42,7 @@
 // # What it needs
 //
 // The command needs Linux, the go tool, and either root or unprivileged user
-// namespaces. The rows cable and heal, -broken and -mass also need ip (iproute2)
+// namespaces. The row cable and -mass also need ip (iproute2)
 // and nft (nftables). It listens only inside its namespaces. However the command
 // exits, the kernel removes those namespaces and kills their processes.
 //

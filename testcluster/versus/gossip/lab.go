@@ -30,11 +30,6 @@ type job struct {
 	Rounds   int
 	Agents   int           // cluster size, for scenarios that vary it
 	Idle     time.Duration // how long an idle cluster is watched
-	Down     time.Duration // how long the seed is down
-	Cut      time.Duration // how long a partition lasts
-	Churn    time.Duration
-	Fault    string // the fault of the half-broken host
-	Broken   time.Duration
 	Dials    time.Duration // how long the dials to a failed host are counted
 	Limit    time.Duration // timeout for the whole job
 }

@@ -5,6 +5,8 @@ package main
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"encoding/base64"
 	"errors"
 	"flag"
 	"fmt"
@@ -39,10 +41,7 @@ type settings struct {
 	rows      []string
 	products  []string
 	n, slow   int
-	sizes     []int
 	mass      []int
-	plot      string
-	simulated string
 	md, list  bool
 	peer      string
 	serf      string
@@ -56,22 +55,18 @@ type settings struct {
 
 func parse(args []string) (settings, error) {
 	var s settings
-	var ids, products, sizes, mass string
+	var ids, products, mass string
 	f := flag.NewFlagSet("gossip", flag.ContinueOnError)
 	f.Usage = func() {
 		fmt.Fprint(f.Output(), "gossip measures peer beside serf, ten real agents each, and prints a table.\n\n"+
 			"usage: go run ./gossip [FLAGS]        in testcluster/versus; needs root\n\n")
 		f.PrintDefaults()
 	}
-	f.StringVar(&ids, "rows", "", "measure only these `ROWS`, comma-separated (see -list); the usual run leaves out the churn")
+	f.StringVar(&ids, "rows", "", "measure only these `ROWS`, comma-separated (see -list)")
 	f.StringVar(&products, "products", "ours,serf", "measure only these `PRODUCTS`, comma-separated")
 	f.BoolVar(&s.list, "list", false, "list the rows and end")
 	f.IntVar(&s.n, "n", 5, "take `N` figures of each row that is quick to measure")
 	f.IntVar(&s.slow, "slow", 3, "take `N` figures of each row that needs a cluster, and minutes, of its own, and of -mass")
-	f.StringVar(&sizes, "sizes", "", "measure clusters of these `SIZES` instead of rows, comma-separated, such as 3,10,30,100")
-	f.StringVar(&s.plot, "plot", "", "draw the figures of -sizes to `FILE`, an SVG")
-	f.StringVar(&s.simulated, "simulated", "", "measure nothing, but draw the output of go test in `FILE` to -plot")
-	f.DurationVar(&s.job.Broken, "broken", 0, "measure a half-broken host for `D`, with each fault, instead of rows")
 	f.StringVar(&mass, "mass", "", "measure the start, a partition and its healing in clusters of these `SIZES` instead of rows, such as 50,200")
 	f.DurationVar(&s.job.Dials, "dials", 15*time.Second, "with -mass, count the dials to a failed host for `D`; 0 leaves that out")
 	f.BoolVar(&s.md, "md", false, "print Markdown")
@@ -82,9 +77,6 @@ func parse(args []string) (settings, error) {
 	f.BoolVar(&s.job.Debug, "debug", false, "have agents log everything")
 	f.IntVar(&s.job.Nice, "nice", 0, "run everything at niceness `N`; -10 keeps out what else the machine does, and needs root")
 	f.DurationVar(&s.job.Idle, "idle", time.Minute, "watch idle clusters for `D`")
-	f.DurationVar(&s.job.Down, "down", time.Minute, "keep the seed down for `D`")
-	f.DurationVar(&s.job.Cut, "cut", 30*time.Second, "keep a partition for `D`")
-	f.DurationVar(&s.job.Churn, "churn", 10*time.Minute, "make trouble for `D`")
 	f.DurationVar(&s.atMost, "limit", 3*time.Hour, "end after `D`, with what there is by then")
 	f.StringVar(&s.keep, "keep", "", "keep the agents' logs below `DIR`")
 	f.StringVar(&s.save, "save", "", "append the figures to `FILE` and show those that are in it already, so that a run can be done in parts")
@@ -103,13 +95,6 @@ func parse(args []string) (settings, error) {
 			errs = append(errs, fmt.Errorf("no row %q: see -list", id))
 		}
 	}
-	for n := range strings.SplitSeq(sizes, ",") {
-		if size, err := strconv.Atoi(n); err == nil && 2 <= size && size <= 1000 {
-			s.sizes = append(s.sizes, size)
-		} else if sizes != "" {
-			errs = append(errs, fmt.Errorf("-sizes: %q is not a number from 2 to 1000", n))
-		}
-	}
 	for n := range strings.SplitSeq(mass, ",") {
 		if size, err := strconv.Atoi(n); err == nil && 4 <= size && size <= 1000 && size%2 == 0 {
 			s.mass = append(s.mass, size)
@@ -117,8 +102,8 @@ func parse(args []string) (settings, error) {
 			errs = append(errs, fmt.Errorf("-mass: %q is not an even number from 4 to 1000", n))
 		}
 	}
-	if mass != "" && (ids != "" || sizes != "" || s.job.Broken > 0) {
-		errs = append(errs, errors.New("-mass excludes -rows, -sizes and -broken"))
+	if mass != "" && ids != "" {
+		errs = append(errs, errors.New("-mass excludes -rows"))
 	}
 	if s.job.Dials < 0 {
 		errs = append(errs, errors.New("-dials must be 0 or more"))
@@ -131,9 +116,6 @@ func parse(args []string) (settings, error) {
 	}
 	if s.peer != "" && s.at != "" {
 		errs = append(errs, errors.New("-peer and -at exclude each other"))
-	}
-	if s.simulated != "" && s.plot == "" {
-		errs = append(errs, errors.New("-simulated needs -plot"))
 	}
 	if s.n < 1 || s.slow < 1 {
 		errs = append(errs, errors.New("-n and -slow must be 1 or more"))
@@ -151,13 +133,6 @@ func run(ctx context.Context, args []string) error {
 			fmt.Printf("%-17s %s\n", r.id, r.title)
 		}
 		return nil
-	}
-	if s.simulated != "" {
-		t, err := readSimulated(s.simulated)
-		if err != nil {
-			return err
-		}
-		return t.draw(s.plot, simulatedCurves)
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, s.atMost, fmt.Errorf("stopped after %v, see -limit", s.atMost))
 	defer cancel()
@@ -184,19 +159,8 @@ func run(ctx context.Context, args []string) error {
 		}
 	}
 	err = measure(ctx, s, b, dir, t)
-	if len(s.sizes) > 0 {
-		t.printLines(os.Stdout, t.sizeLines(), s.md)
-		if s.plot != "" {
-			err = errors.Join(err, t.draw(s.plot, curves))
-		}
-		return err
-	}
 	if len(s.mass) > 0 {
 		t.printLines(os.Stdout, t.massLines(s.mass), s.md)
-		return err
-	}
-	if s.job.Broken > 0 {
-		t.printLines(os.Stdout, t.brokenLines(), s.md)
 		return err
 	}
 	t.print(os.Stdout, s.rows, s.md)
@@ -209,16 +173,13 @@ func measure(ctx context.Context, s settings, b binaries, dir string, t *table) 
 	if s.keep != "" {
 		dir = s.keep
 	}
-	failed := measureSizes(ctx, s, b, dir, t) + measureBroken(ctx, s, b, dir, t) + measureMass(ctx, s, b, dir, t)
+	failed := measureMass(ctx, s, b, dir, t)
 	for _, sc := range scenarios {
-		if len(s.sizes) > 0 || len(s.mass) > 0 || s.job.Broken > 0 || !sc.wanted(s.rows) {
+		if len(s.mass) > 0 || !sc.wanted(s.rows) {
 			continue
 		}
 		want := s.n
-		switch {
-		case sc.extra:
-			want = 1
-		case sc.perRun == 1:
+		if sc.perRun == 1 {
 			want = s.slow
 		}
 		for done := 0; done < want && ctx.Err() == nil; done += sc.perRun {
@@ -231,10 +192,7 @@ func measure(ctx context.Context, s settings, b binaries, dir string, t *table) 
 				j := s.job
 				j.Scenario, j.Product, j.Binary = sc.name, p, b.of(p)
 				j.Rounds = min(sc.perRun, want-done)
-				j.Limit = sc.limit + j.Idle + j.Down + j.Cut
-				if sc.extra {
-					j.Limit += 2 * j.Churn
-				}
+				j.Limit = sc.limit + j.Idle
 				j.Dir = filepath.Join(dir, fmt.Sprintf("%s-%s-%d", sc.name, p, done))
 				jobs = append(jobs, j)
 			}
@@ -329,3 +287,11 @@ func (b binaries) of(product string) string {
 }
 
 func cores() int { return runtime.NumCPU() }
+
+// newKey draws a gossip key.
+func newKey() string {
+	key := make([]byte, 32)
+	_, _ = rand.Read(key) // never fails
+	return base64.StdEncoding.EncodeToString(key)
+}
+

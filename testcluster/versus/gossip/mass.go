@@ -342,3 +342,23 @@ func (t *table) massLines(sizes []int) [][]string {
 	}
 	return lines
 }
+
+// sizes returns how many each agent sees alive.
+func (l *lab) sizes(agents []*agent) []int {
+	var out []int
+	for _, a := range agents {
+		v, err := a.viewer.view(l.ctx, "", true)
+		n := 0
+		for _, m := range v {
+			if m.State == alive {
+				n++
+			}
+		}
+		if err != nil {
+			n = -1
+		}
+		out = append(out, n)
+	}
+	return out
+}
+

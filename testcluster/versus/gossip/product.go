@@ -42,9 +42,6 @@ type product interface {
 	name() string
 	command(s spec) (*exec.Cmd, error)
 	watch(s spec) viewer
-	// rotate replaces the gossip key in the cluster of s, following the product's manual. It returns
-	// the members that the product reports as having missed the rotation.
-	rotate(ctx context.Context, s spec, key string) ([]string, error)
 	// failedMark returns the text that identifies a log line about a failed member.
 	failedMark() string
 	// aliveMark returns the text that identifies a state change that puts a member in rotation.

@@ -32,10 +32,6 @@ func (p bareAgent) command(s spec) (*exec.Cmd, error) {
 	return exec.Command(p.binary, args...), nil
 }
 
-func (p bareAgent) rotate(context.Context, spec, string) ([]string, error) {
-	return nil, errors.New("bare memberlist has no command for keys")
-}
-
 func (p bareAgent) watch(s spec) viewer {
 	return &bareViewer{
 		url:  "http://" + net.JoinHostPort(s.Host, apiPort),

@@ -60,24 +60,6 @@ func writeOnce(file, text string) error {
 	return nil
 }
 
-func (p peerAgent) rotate(ctx context.Context, s spec, key string) ([]string, error) {
-	c, err := api.NewClient("http://" + net.JoinHostPort(s.Host, apiPort))
-	if err != nil {
-		return nil, fmt.Errorf("rotate keys: %w", err)
-	}
-	defer c.Close()
-	k, err := c.ChangeKeyring(ctx, api.KeyringRequest{Op: "rotate", Key: key})
-	if err != nil {
-		return nil, fmt.Errorf("rotate keys: %w", err)
-	}
-	for _, m := range k.Members {
-		if m.Error != "" {
-			return nil, fmt.Errorf("rotate keys: %s: %s", m.Name, m.Error)
-		}
-	}
-	return k.Absent, nil
-}
-
 func (p peerAgent) watch(s spec) viewer {
 	c, err := api.NewClient("http://"+net.JoinHostPort(s.Host, apiPort), api.WithTimeout(5*time.Second))
 	if err != nil {

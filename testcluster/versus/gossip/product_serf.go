@@ -48,26 +48,6 @@ func (p serfAgent) command(s spec) (*exec.Cmd, error) {
 	return exec.Command(p.binary, args...), nil
 }
 
-func (p serfAgent) rotate(_ context.Context, s spec, key string) ([]string, error) {
-	c, err := client.ClientFromConfig(&client.Config{Addr: net.JoinHostPort(s.Host, rpcPort), Timeout: 30 * time.Second})
-	if err != nil {
-		return nil, fmt.Errorf("rotate keys: %w", err)
-	}
-	defer c.Close()
-	var named []string
-	for _, step := range []struct {
-		do  func(string) (map[string]string, error)
-		key string
-	}{{c.InstallKey, key}, {c.UseKey, key}, {c.RemoveKey, s.Key}} {
-		said, err := step.do(step.key)
-		if err != nil {
-			return nil, fmt.Errorf("rotate keys: %w", err)
-		}
-		named = append(named, slices.Collect(maps.Keys(said))...)
-	}
-	return named, nil
-}
-
 func (p serfAgent) watch(s spec) viewer {
 	return &serfViewer{addr: net.JoinHostPort(s.Host, rpcPort)}
 }

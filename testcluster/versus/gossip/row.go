@@ -14,7 +14,6 @@ type unit int
 
 const (
 	millis    unit = iota // milliseconds
-	wrong                 // 1 for a try that went wrong, 0 for one that did not
 	megabytes             // MiB
 	perSecond             // milliseconds of CPU a second
 	bytesPer              // bytes a second
@@ -31,38 +30,11 @@ type row struct {
 
 // rows are the lines of the table, in its order.
 var rows = []row{
-	{"kill-first", "kill -9 → first of 9 has it out of rotation", millis},
 	{"kill", "kill -9 → out of rotation on all, N = 10", millis},
-	{"kill30", "kill -9 → out of rotation on all, N = 30", millis},
-	{"kill3", "3 of 10 killed in one instant → out of rotation on all", millis},
-	{"stop", "SIGSTOP → out of rotation on all", millis},
 	{"cable", "cable cut → out of rotation on all", millis},
-	{"cont", "SIGCONT → in rotation again", millis},
-	{"pause1.5", "false `failed` after a pause of 1.5 s", wrong},
-	{"pause3", "false `failed` after a pause of 3 s", wrong},
-	{"pause4.5", "false `failed` after a pause of 4.5 s", wrong},
-	{"restart", "killed agent restarted → all see all alive", millis},
-	{"join", "join → all see it", millis},
-	{"leave", "graceful leave → all see `left`", millis},
-	{"exit", "graceful leave → process gone", millis},
-	{"address", "crashed peer back on a new address, same name", millis},
-	{"outage", "all killed, restarted together, no join flag → converged", millis},
-	{"outage-moved", "the same, three of ten on new addresses", millis},
-	{"outage-slow", "the same, one start every 0.5 s → converged after the last", millis},
-	{"heal", "3\\|3 partition healed → converged", millis},
-	{"seed", "seed down, then up → converged", millis},
-	{"keys-named", "key rotation with a member down that does not name it", wrong},
-	{"keys-back", "that member, back with the old key → converged", millis},
-	{"lone-killed", "lone survivor of 6 has 5 killed out of rotation", millis},
-	{"lone-silent", "lone survivor of 6 has 5 silent out of rotation", millis},
-	{"lone-silent10", "lone survivor of 10 has 9 silent out of rotation", millis},
-	{"start", "start → API answers", millis},
 	{"rss", "RSS of a node of 10", megabytes},
 	{"cpu", "idle CPU of a node of 10", perSecond},
 	{"bytes", "idle traffic of a node of 10", bytesPer},
-	{"churn-rss", "RSS gained in the churn", megabytes},
-	{"churn-goroutines", "goroutines gained in the churn", pieces},
-	{"churn-fds", "open files gained in the churn", pieces},
 }
 
 func rowOf(id string) (row, bool) {
@@ -132,13 +104,6 @@ func (f figures) cell(u unit) string {
 		return "–"
 	}
 	v := f.values()
-	if u == wrong {
-		sum := 0.0
-		for _, x := range v {
-			sum += x
-		}
-		return fmt.Sprintf("%.0f of %d", sum, len(v))
-	}
 	lost, limit := 0, 0.0
 	for _, s := range f {
 		if s.Never {
@@ -175,8 +140,8 @@ func unitIfOther(u unit, a, b float64) string {
 }
 
 // ratio formats the other product's median divided by peer's.
-func ratio(u unit, ours, theirs figures) string {
-	if u == wrong || len(ours) == 0 || len(theirs) == 0 {
+func ratio(ours, theirs figures) string {
+	if len(ours) == 0 || len(theirs) == 0 {
 		return "–"
 	}
 	a, b := ours.median(), theirs.median()

@@ -35,7 +35,6 @@ func TestTableCellShowsTheMedianAndRange(t *testing.T) {
 		{ms(-60000, -60000), millis, "never in 60 s (n=2)"},
 		{ms(300, -60000, -60000), millis, "never (300 ms..never in 60 s, 2 of 3)"},
 		{ms(300, 400, -60000), millis, "400 ms (300 ms..never in 60 s, 1 of 3)"},
-		{ms(0, 1, 0, 0), wrong, "1 of 4"},
 		{ms(15.55), megabytes, "15.6 MB (n=1)"},
 		{ms(3.339, 3.5), perSecond, "3.42 ms/s (3.34..3.50 ms/s, n=2)"},
 		{ms(1021), bytesPer, "1021 B/s (n=1)"},
@@ -56,7 +55,7 @@ func TestRatioIsSerfResultDividedByPeerResult(t *testing.T) {
 		{ms(8), ms(-60000), "–"},
 		{ms(8), nil, "–"},
 	} {
-		if got := ratio(millis, c.ours, c.serf); got != c.want {
+		if got := ratio(c.ours, c.serf); got != c.want {
 			t.Errorf("ratio of serf's %v to our %v = %q, want %q", c.serf, c.ours, got, c.want)
 		}
 	}
@@ -85,7 +84,7 @@ func TestEachTableRowIsMeasuredByExactlyOneScenario(t *testing.T) {
 func TestParseAcceptsOnlyValidFlags(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"", ""},
-		{"-rows kill,stop -n 3", ""},
+		{"-rows kill,cable -n 3", ""},
 		{"-rows kil", `no row "kil"`},
 		{"-products consul", `no product "consul"`},
 		{"-n 0", "-n and -slow"},

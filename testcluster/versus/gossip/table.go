@@ -99,7 +99,7 @@ func (t *table) print(w io.Writer, ids []string, md bool) {
 		if floor := f["bare"]; len(floor) > 0 {
 			title += "; bare memberlist: " + r.unit.show(floor.median())
 		}
-		lines = append(lines, []string{title, f["ours"].cell(r.unit), f["serf"].cell(r.unit), ratio(r.unit, f["ours"], f["serf"])})
+		lines = append(lines, []string{title, f["ours"].cell(r.unit), f["serf"].cell(r.unit), ratio(f["ours"], f["serf"])})
 	}
 	t.printLines(w, lines, md)
 }

@@ -8,7 +8,6 @@ It prints the medians of alternating rounds.
 
 import contextlib
 import json
-import multiprocessing
 import os
 import socket
 import statistics
@@ -16,16 +15,10 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
-import peerhq
-import redis
-
 ROUNDS = 5
-PROCESSES = 16
-SECONDS = 2.0
-WORK = 0.001  # seconds under the contended lock
 VERSUS = Path(__file__).resolve().parent.parent
 RUNTIMES = {
     "Python": [sys.executable, f"{VERSUS}/python/free_lock.py", "sync"],
@@ -35,62 +28,21 @@ RUNTIMES = {
 }
 
 
-def locker(library: str) -> Callable[[str], contextlib.AbstractContextManager[object]]:
-    if library == "peerhq":
-        return peerhq.Agent().lock
-    client = redis.Redis.from_url(os.environ["PEER_REDIS_URL"])
-    return lambda name: client.lock(name, timeout=15)
-
-
-def contend(library: str, start: float) -> int:
-    lock = locker(library)
-    time.sleep(max(start - time.time(), 0))
-    grants = 0
-    while True:
-        with lock("contended"):
-            if time.time() > start + SECONDS:
-                return grants
-            grants += 1
-            time.sleep(WORK)
-
-
-def contended_lock(library: str) -> tuple[float, float]:
-    """Returns the grants a second, and Jain's index of their fairness."""
-    with multiprocessing.Pool(PROCESSES) as pool:
-        grants = pool.starmap(contend, [(library, time.time() + 0.5)] * PROCESSES, chunksize=1)
-    return sum(grants) / SECONDS, sum(grants) ** 2 / (PROCESSES * sum(n * n for n in grants))
-
-
 def report_free_locks() -> None:
     rounds: dict[str, list[tuple[float, ...]]] = {runtime: [] for runtime in RUNTIMES}
-    go_rounds: list[tuple[float, ...]] = []
+    lockclient: list[float] = []
     for _ in range(ROUNDS):
         for runtime, command in RUNTIMES.items():
             package, bare, direct, *go_only = json.loads(subprocess.check_output(command))
             rounds[runtime].append((package, bare, direct, package / bare))
-            if go_only:
-                floor, lockclient, rate = go_only
-                go_rounds.append((floor, package / floor, lockclient, rate))
+            lockclient += go_only
     print("| runtime | package | bare socket | package / bare socket | direct library |\n|---|---|---|---|---|")
     for runtime, results in rounds.items():
         *times, ratios = zip(*results, strict=True)
         package, bare, direct = map(statistics.median, times)
         ratio = f"{statistics.median(ratios):.2f} ({min(ratios):.2f}..{max(ratios):.2f})"
         print(f"| {runtime} | {package:.0f} µs | {bare:.0f} µs | {ratio} | {direct:.0f} µs |")
-    floor, to_floor, lockclient, rate = map(statistics.median, zip(*go_rounds, strict=True))
-    print(f"\nGo: the floor takes {floor:.0f} µs, and Do {to_floor:.2f} times that.")
-    print(f"lockclient takes {lockclient:.0f} µs. 32 callers of Do take {rate:.0f} locks a second.")
-
-
-def report_contended_locks() -> None:
-    rounds: dict[str, list[tuple[float, float]]] = {"peerhq": [], "redis-py": []}
-    for _ in range(ROUNDS):
-        for library, results in rounds.items():
-            results.append(contended_lock(library))
-    print("| library | grants a second | Jain's index |\n|---|---|---|")
-    for library, results in rounds.items():
-        rate, fairness = map(statistics.median, zip(*results, strict=True))
-        print(f"| {library} | {rate:.0f} | {fairness:.2f} |")
+    print(f"\nGo's lockclient takes {statistics.median(lockclient):.0f} µs.")
 
 
 @contextlib.contextmanager
@@ -113,8 +65,6 @@ def main(peer: str, folder: str) -> None:
     ):
         os.environ["PEER_HTTP_ADDR"] = f"{folder}/peer.sock"
         report_free_locks()
-        print()
-        report_contended_locks()
 
 
 if __name__ == "__main__":
