@@ -7,7 +7,7 @@ ruff_version=0.16.9 # pinned, because the gate enforces its formatting
 cache=${XDG_CACHE_HOME:-$HOME/.cache}
 PATH=$PATH:/usr/sbin:/sbin:$cache/peer-ci/bin # conda's last: Valkey brings a redis-server too
 PATH=$cache/peer-ci-prometheus/bin:$PATH       # first: Debian's Prometheus lacks consul_sd_configs
-PATH=$PATH:$cache/peer-ci-ruff/bin
+PATH=$PATH:$cache/peer-ci-ruff/bin:$cache/peer-ci-node/bin
 node_linters=$cache/peer-ci-eslint/node_modules
 PATH=$PATH:$node_linters/.bin
 export NODE_PATH=$cache/peer-ci-npm/node_modules
@@ -50,13 +50,14 @@ from_conda() {
 
 install_programs() {
 	from_debian redis-server:redis-server ip:iproute2 iptables:iptables nft:nftables gcc:gcc \
-		curl:curl jq:jq python3:python3 node:nodejs flock:util-linux haproxy:haproxy \
-		openssl:openssl mypy:mypy npm:npm /usr/share/doc/python3-typeshed:python3-typeshed \
+		curl:curl jq:jq python3:python3 flock:util-linux haproxy:haproxy \
+		openssl:openssl mypy:mypy /usr/share/doc/python3-typeshed:python3-typeshed \
 		/usr/share/doc/python3-venv:python3-venv /usr/share/doc/python3-wheel-whl:python3-wheel-whl \
 		/usr/share/doc/python3-fastapi:python3-fastapi /usr/share/doc/python3-httpx:python3-httpx
 	from_conda peer-ci-ruff "ruff=$ruff_version"
-	[ -d "$node_linters/@types/express" ] || timeout 300 npm install --silent --ignore-scripts --prefix "${node_linters%/*}" \
-		eslint@9.39 @eslint/js@9.39 globals@16 typescript@5.9 @types/node@20 @types/express@5.0
+	command -v node >/dev/null || from_conda peer-ci-node nodejs=26 # Debian's is too old
+	grep -qs '"version": "26' "$node_linters/@types/node/package.json" || timeout 300 npm install --silent --ignore-scripts --prefix "${node_linters%/*}" \
+		eslint@10.17 @eslint/js@10.0 globals@17 typescript@7.1 @types/node@26 @types/express@5.0
 	[ "$1" = full ] || return 0
 	from_debian /usr/share/doc/postgresql:postgresql mariadbd:mariadb-server supervisord:supervisor cron:cron logger:bsdutils php:php-cli \
 		/usr/share/doc/php-curl:php-curl /usr/share/doc/python3-psycopg2:python3-psycopg2 /usr/share/doc/python3-pymysql:python3-pymysql

@@ -19,7 +19,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-go@v7
         with:
-          go-version: 1.26.x
+          go-version: 1.27.x
       - run: |
           sudo apt-get update
           sudo apt-get install -y --no-install-recommends redis-server iproute2 iptables nftables

@@ -29,8 +29,7 @@ func JSONError(err error, target any) string {
 }
 
 // describeJSONField returns the parts of path that are JSON fields of t, as the API spells them. The
-// rest of path depends on the compiler: Go 1.26 adds the names of embedded structs, and Go 1.27 adds
-// list positions and map keys.
+// rest of path consists of list positions and map keys.
 func describeJSONField(t reflect.Type, path string) string {
 	var names []string
 	for key := range strings.SplitSeq(path, ".") {

@@ -1,5 +1,5 @@
 # An image of the agent. `peer help install` says how to build and run it.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=true -ldflags=-s -o /image/usr/bin/peer ./cmd/peer

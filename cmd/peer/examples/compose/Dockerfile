@@ -1,6 +1,6 @@
 # The application of compose.yaml. Its first stage is that of the agent's image, so Docker compiles
 # peer only once. With that image in a registry, COPY --from=IMAGE /usr/bin/peer is enough.
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY . .
 RUN CGO_ENABLED=0 go build -trimpath -buildvcs=true -ldflags=-s -o /image/usr/bin/peer ./cmd/peer
