@@ -144,8 +144,7 @@ func (f *faultyFS) Rename(old, new string) error {
 func (f *faultyFS) MkdirAll(string) error { return nil }
 
 func kindOf(err error) string {
-	var p *api.Problem
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[*api.Problem](err); ok {
 		return fmt.Sprintf("%d %s", p.Status, p.Kind())
 	}
 	return fmt.Sprint(err)

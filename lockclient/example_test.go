@@ -67,8 +67,7 @@ func ExampleClient_TryAcquire() {
 	defer lock.Release(ctx)
 
 	_, err = clients[1].TryAcquire(ctx, "deploy/web")
-	var held *lockclient.HeldError
-	if errors.As(err, &held) {
+	if held, ok := errors.AsType[*lockclient.HeldError](err); ok {
 		fmt.Println("busy:", held.Holder)
 	}
 	// Output:

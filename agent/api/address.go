@@ -83,8 +83,7 @@ func urlAddress(s string) (address, error) {
 	switch {
 	case err != nil:
 		// url.Error repeats the address, and with it any password in it.
-		var ue *url.Error
-		if errors.As(err, &ue) {
+		if ue, ok := errors.AsType[*url.Error](err); ok {
 			err = ue.Err
 		}
 		return address{}, fmt.Errorf("parse agent address: %w", err)
@@ -117,8 +116,7 @@ func splitHostPort(s string) (host, port string, err error) {
 	}
 	host, port, err = net.SplitHostPort(s)
 	if err != nil {
-		var ae *net.AddrError
-		if errors.As(err, &ae) {
+		if ae, ok := errors.AsType[*net.AddrError](err); ok {
 			err = errors.New(ae.Err)
 		}
 		return "", "", err

@@ -157,8 +157,7 @@ func TestFollowStopsOnAPIErrorOrCancellation(t *testing.T) {
 	n := 0
 	for _, err := range c.Follow(t.Context(), api.EventID{}) {
 		n++
-		var p *api.Problem
-		if !errors.As(err, &p) {
+		if _, ok := errors.AsType[*api.Problem](err); !ok {
 			t.Errorf("Follow yielded %v, want an *api.Problem", err)
 		}
 	}

@@ -76,8 +76,7 @@ func Example() {
 
 	// Programs should check a Problem's kind. Its text and suggested fix are meant for people.
 	_, err = client.Next(ctx, api.NextQuery{Service: "mail"})
-	var p *api.Problem
-	if errors.As(err, &p) {
+	if p, ok := errors.AsType[*api.Problem](err); ok {
 		fmt.Println(p.Kind(), p.Status)
 	}
 	// Output:

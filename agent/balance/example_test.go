@@ -154,8 +154,7 @@ func ExampleNoPeersError() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Millisecond)
 	defer cancel()
 	_, err = web.NextWait(ctx)
-	var none *balance.NoPeersError
-	if errors.As(err, &none) {
+	if none, ok := errors.AsType[*balance.NoPeersError](err); ok {
 		fmt.Println(none.Service, none.Age < 0, none.Known)
 	}
 	fmt.Println(errors.Is(err, selector.ErrNoPeers), errors.Is(err, context.DeadlineExceeded))
@@ -257,8 +256,7 @@ func ExampleTransport() {
 		p.Close()
 	}
 	_, err = client.Get("http://web/hello")
-	var tried *balance.TriedError
-	if errors.As(err, &tried) {
+	if tried, ok := errors.AsType[*balance.TriedError](err); ok {
 		fmt.Println(tried.Service, len(tried.Tries))
 	}
 	// Output: web 2

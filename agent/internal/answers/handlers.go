@@ -94,7 +94,7 @@ func (p *pendingEvent) addResult(r api.AnswerRequest) {
 // handlers can receive out.
 func (x *Exchange) HandleEvent(e cluster.Event, out api.Event) {
 	if e.Call.Ticket != 0 && !x.addPending(e, out.User.ID) {
-		x.send(e.Member.Instance, message{header: header{Kind: kindAnswer, Ticket: e.Call.Ticket, Outcome: overloaded}}, false)
+		x.send(e.Member.Instance, message{Kind: kindAnswer, Ticket: e.Call.Ticket, Outcome: overloaded}, false)
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -19,7 +19,7 @@ func FuzzReports(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Cleanup(func() { _ = c.Close() })
-	dr := Start(Config{Settings: Settings{Name: "a"}, Cluster: c})
+	dr := Start(Config{Name: "a", Cluster: c})
 	f.Cleanup(dr.Stop)
 	status, _ := json.Marshal(api.Status{Schema: api.SchemaStatus})
 	f.Add(status, "2000-01-01T00:00:00.5Z")

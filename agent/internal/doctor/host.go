@@ -58,10 +58,10 @@ var ErrReadOnce = errors.New("which can be read only once")
 // DiagnoseHost finds out why no agent runs on this host. It checks the settings, and the configured ports,
 // data directory and Redis. The checks run with the permissions of this process.
 func DiagnoseHost(ctx context.Context, s Settings) api.Diagnosis {
-	d := &diagnosis{Diagnosis: api.Diagnosis{
+	d := &diagnosis{
 		Schema: api.SchemaDoctor, SeenBy: s.Name, AsOf: time.Now().UTC(),
 		Findings: []api.Finding{}, Notes: []api.Note{}, Members: []api.MemberWays{},
-	}}
+	}
 	userName := "user " + strconv.Itoa(os.Geteuid())
 	if u, err := user.Current(); err == nil {
 		userName = "user " + u.Username

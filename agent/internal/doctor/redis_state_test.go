@@ -16,7 +16,7 @@ func TestDoctorJudgesEachStateOfRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = self.Close() })
-	dr := Start(Config{Settings: Settings{Name: "a"}, Cluster: self})
+	dr := Start(Config{Name: "a", Cluster: self})
 	t.Cleanup(dr.Stop)
 	view := &cluster.View{Members: []cluster.Member{{Candidates: []cluster.Candidate{{Election: "billing", Service: "web"}}}}}
 	for _, c := range []struct {

@@ -437,8 +437,7 @@ func (t *Table) release(ctx context.Context, name string, r api.LeaseRequest) (a
 	if isResumable(r.Lease) && errors.Is(err, lockclient.ErrClosed) {
 		return api.Released{}, stoppingProblem() // the client can release it after the agent's restart
 	}
-	var lost *lockclient.LostError
-	if errors.As(err, &lost) {
+	if _, ok := errors.AsType[*lockclient.LostError](err); ok {
 		t.endLease(r.Lease, l, err)
 		if !resumed && mayHaveMoved(r.Lease, err) {
 			return t.release(ctx, name, r)

@@ -55,12 +55,12 @@ func (*Kernel) Receives(addr netip.AddrPort) bool {
 func hasUDPSocket(path string, port uint16, ips ...netip.Addr) bool {
 	table, _ := os.ReadFile(path) // an unreadable table lists nothing
 	return slices.ContainsFunc(ips, func(ip netip.Addr) bool {
-		var local string
+		var local strings.Builder
 		for word := range slices.Chunk(ip.AsSlice(), 4) {
-			local += fmt.Sprintf("%08X", binary.NativeEndian.Uint32(word))
+			local.WriteString(fmt.Sprintf("%08X", binary.NativeEndian.Uint32(word)))
 		}
-		noRemote := strings.Repeat("0", len(local)) + ":0000"
-		return bytes.Contains(table, fmt.Appendf(nil, ": %s:%04X %s ", local, port, noRemote))
+		noRemote := strings.Repeat("0", len(local.String())) + ":0000"
+		return bytes.Contains(table, fmt.Appendf(nil, ": %s:%04X %s ", local.String(), port, noRemote))
 	})
 }
 

@@ -421,8 +421,8 @@ func TestLockTableShowsHoldersWaitersAndRedisErrors(t *testing.T) {
 	s.Locks.Locks[0].Shared = true
 	s.Locks.Locks[0].Slots = 3
 	s.Locks.Locks[0].Holders = []api.LockHold{
-		{LockHolder: api.LockHolder{Node: "a", PID: 5}, Fence: 1},
-		{LockHolder: api.LockHolder{Node: "b", PID: 7}, Fence: 2, TTLMS: 3000, ExpiresInMS: 2000},
+		{Node: "a", PID: 5, Fence: 1},
+		{Node: "b", PID: 7, Fence: 2, TTLMS: 3000, ExpiresInMS: 2000},
 	}
 	if r := web.NewView(s).Locks.Rows; len(r) != 3 || r[0].Key == r[1].Key || r[0].Node != "a" || len(r[0].Waiters) != 2 || len(r[1].Waiters) != 0 ||
 		r[1].Process != "2 of 3: pid 7" || r[1].Fence != "2" || r[1].HolderState != "failed" || r[1].Remaining != "2.0 s of 3.0 s" {

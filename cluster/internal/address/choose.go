@@ -79,7 +79,7 @@ func (c *Chooser) candidates(destinations []netip.Addr) []candidate {
 		i := slices.IndexFunc(all, func(k candidate) bool { return k.Addr == source })
 		if i < 0 { // a sandbox may hide the interfaces
 			i = len(all)
-			all = append(all, candidate{Interface: Interface{Addr: source}})
+			all = append(all, candidate{Addr: source})
 		}
 		all[i].routeCount++
 	}
@@ -135,7 +135,7 @@ func (c *Chooser) guess() Choice {
 	slices.SortStableFunc(all, func(a, b candidate) int {
 		return cmp.Or(trueFirst(a.rank < rankLoopback, b.rank < rankLoopback), compareLastResortAndFamily(a, b), int(a.rank-b.rank), b.routeCount-a.routeCount)
 	})
-	all = append(all, candidate{Interface: Interface{Addr: netip.AddrFrom4([4]byte{127, 0, 0, 1})}, rank: rankLoopback})
+	all = append(all, candidate{Addr: netip.AddrFrom4([4]byte{127, 0, 0, 1}), rank: rankLoopback})
 	best := all[0]
 	if best.rank == rankLoopback {
 		warning := fmt.Sprintf("waiting for this host to get an address: until then it advertises %s, which only peers on this host can reach", best.Addr)

@@ -298,8 +298,7 @@ func TestSeedResolutionStopsAtContextDeadline(t *testing.T) {
 func TestSeedErrorsNameTheFix(t *testing.T) {
 	_, err := resolveSeed(t, "host", &fakeDNS{err: &net.DNSError{Err: "server misbehaving", Name: "host", Server: "10.0.0.53:53", IsTemporary: true}})
 	wantErr(t, "server", err, `seed "host"|server misbehaving|check that this host's DNS server answers`)
-	var dns *net.DNSError
-	if !errors.As(err, &dns) {
+	if _, ok := errors.AsType[*net.DNSError](err); !ok {
 		t.Errorf("Resolve() = %v, want it to wrap a *net.DNSError", err)
 	}
 }

@@ -32,8 +32,7 @@ type Report struct {
 // firstRefusal returns the first member that refused the command, nil if there is none.
 func (r Report) firstRefusal() *Outcome {
 	for _, m := range r.Members {
-		var why *refusedError
-		if errors.As(m.Err, &why) {
+		if _, ok := errors.AsType[*refusedError](m.Err); ok {
 			return &m
 		}
 	}

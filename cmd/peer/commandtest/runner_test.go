@@ -79,8 +79,8 @@ func TestCancellingAJobsContextStopsOnlyThatJob(t *testing.T) {
 
 func shellJob(name, script string) *runner.Spec {
 	return &runner.Spec{
-		Request: locker.Request{Name: name, TTL: lockclient.DefaultTTL},
-		Grace:   100 * time.Millisecond, Path: "/bin/sh", Args: []string{"sh", "-c", script},
+		Name: name, TTL: lockclient.DefaultTTL,
+		Grace: 100 * time.Millisecond, Path: "/bin/sh", Args: []string{"sh", "-c", script},
 		Environ: os.Environ(), Out: &output.Printer{Stderr: io.Discard},
 	}
 }

@@ -16,8 +16,7 @@ import (
 // call, so that errors.Is finds the errno and a person reads "connection
 // refused".
 func opError(op, network string, source, addr net.Addr, err error) error {
-	var errno syscall.Errno
-	if errors.As(err, &errno) {
+	if errno, ok := errors.AsType[syscall.Errno](err); ok {
 		call := op
 		switch op {
 		case "dial":

@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"math/bits"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -301,11 +302,11 @@ func (r *modelSearch) settle() {
 				return
 			}
 		}
-		for j := len(way) - 1; j >= 0; j-- {
-			if r.nodes[way[j]].tick {
+		for _, w := range slices.Backward(way) {
+			if r.nodes[w].tick {
 				n++
 			}
-			ticks[way[j]] = n
+			ticks[w] = n
 			r.worst = max(r.worst, n)
 		}
 	}

@@ -205,7 +205,7 @@ func DecodeState(reply any) (s State, err error) {
 }
 
 // ForeignHold stands for a value that another program has written to the key of a lock.
-var ForeignHold = Hold{Value: Value{Meta: Meta{Node: "another program"}}}
+var ForeignHold = Hold{Node: "another program"}
 
 // DecodeHolds parses the reply to ForceRelease: pairs of a value and its PTTL.
 func DecodeHolds(reply any) (holds []Hold, err error) {

@@ -84,7 +84,7 @@ func checkBeat(t *testing.T, s string, n int) {
 // node and command.
 func checkValue(t *testing.T, s string) {
 	text := string([]rune(s)) // JSON is UTF-8
-	cases := []Value{{Meta{"n" + text, 7, 4090, text, 1000, true, "agent", 3}, EscapeNode(s) + "/b/1", 4, time.UnixMilli(99).UTC()}}
+	cases := []Value{{Meta{"n" + text, 7, 4090, text, "job", 1000, true, "agent", 3}, EscapeNode(s) + "/b/1", 4, time.UnixMilli(99).UTC()}}
 	if v, ok := DecodeValue(s); ok {
 		if _, err := v.Since.MarshalJSON(); err != nil || v.TTL() < 0 {
 			t.Errorf("%q: decoded value = %+v, %v, want a valid time and no negative TTL", s, v, err)

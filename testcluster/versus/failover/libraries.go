@@ -50,4 +50,3 @@ func redsyncPair(addrs []string) pair {
 		return err
 	}
 }
-

@@ -59,4 +59,3 @@ func cable(l *lab) error {
 	}
 	return nil
 }
-

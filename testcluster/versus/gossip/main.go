@@ -38,19 +38,19 @@ func main() {
 
 // settings holds the command-line flags.
 type settings struct {
-	rows      []string
-	products  []string
-	n, slow   int
-	mass      []int
-	md, list  bool
-	peer      string
-	serf      string
-	at        string
-	keep      string
-	save      string
-	job       job // what all jobs have in common
-	encrypt   bool
-	atMost    time.Duration
+	rows     []string
+	products []string
+	n, slow  int
+	mass     []int
+	md, list bool
+	peer     string
+	serf     string
+	at       string
+	keep     string
+	save     string
+	job      job // what all jobs have in common
+	encrypt  bool
+	atMost   time.Duration
 }
 
 func parse(args []string) (settings, error) {
@@ -294,4 +294,3 @@ func newKey() string {
 	_, _ = rand.Read(key) // never fails
 	return base64.StdEncoding.EncodeToString(key)
 }
-

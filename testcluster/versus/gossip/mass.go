@@ -361,4 +361,3 @@ func (l *lab) sizes(agents []*agent) []int {
 	}
 	return out
 }
-

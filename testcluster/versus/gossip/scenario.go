@@ -30,7 +30,7 @@ var scenarios []scenario
 func init() {
 	scenarios = []scenario{
 		{name: "nothing", run: func(*lab) error { return nil }, extra: true},
-		{name: "mass", run: mass, perRun: 1, extra: true, limit: 5 * massLimit},       // see -mass
+		{name: "mass", run: mass, perRun: 1, extra: true, limit: 5 * massLimit}, // see -mass
 		{name: "crash", rows: []string{"kill"}, run: crash, perRun: 5, limit: 8 * time.Minute},
 		{name: "cable", rows: []string{"cable"}, run: cable, perRun: 2, limit: 6 * time.Minute},
 		{name: "idle", rows: []string{"rss", "cpu", "bytes"}, run: idle, perRun: 1, floor: true, limit: 5 * time.Minute},

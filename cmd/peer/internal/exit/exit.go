@@ -76,8 +76,7 @@ func BySignal(s os.Signal) error {
 
 // CodeOf returns the exit code for err, and whether to exit without printing err.
 func CodeOf(err error) (code int, quiet bool) {
-	var ec *Error
-	if errors.As(err, &ec) {
+	if ec, ok := errors.AsType[*Error](err); ok {
 		return ec.Code, ec.Err == nil
 	}
 	var unreachable *api.UnreachableError

@@ -27,7 +27,7 @@ func heldBy(holder string, fence uint64, waiters ...string) api.Lock {
 func posts(all ...string) (lock api.Lock) {
 	for _, post := range all {
 		node, text, _ := strings.Cut(post, "=")
-		lock.Holders = append(lock.Holders, api.LockHold{LockHolder: api.LockHolder{Node: node, PID: 1, Command: text}})
+		lock.Holders = append(lock.Holders, api.LockHold{Node: node, PID: 1, Command: text})
 	}
 	return lock
 }

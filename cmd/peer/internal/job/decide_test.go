@@ -46,13 +46,13 @@ func after(runs ...api.JobRun) view {
 	for _, run := range runs {
 		record = withRun(record, run)
 	}
-	return view{JobState: api.JobState{Record: &record, Now: threeAM}}
+	return view{Record: &record, Now: threeAM}
 }
 
 // held returns v with a hold of this age on b, which has the fence 7.
 func held(v view, role api.Role, age time.Duration) view {
 	since := v.Now.Add(-age)
-	v.Hold = &api.LockHold{LockHolder: api.LockHolder{Node: "b", PID: 2, Command: "dump", Role: role, Since: &since}, Fence: 7, TTLMS: 300_000}
+	v.Hold = &api.LockHold{Node: "b", PID: 2, Command: "dump", Role: role, Since: &since, Fence: 7, TTLMS: 300_000}
 	return v
 }
 

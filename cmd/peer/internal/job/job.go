@@ -47,10 +47,11 @@ type grant struct {
 
 // Run implements `peer job`.
 func Run(ctx context.Context, connector locker.Connector, spec *runner.Spec, o Options) error {
-	j := &job{spec: spec, options: o, start: start{
+	j := &job{
+		spec: spec, options: o,
 		name: spec.Name, pid: os.Getpid(), program: spec.Command, schedule: spec.Expect, minHold: spec.MinHold, began: spec.Began,
 		attempts: o.Attempts, isDrained: o.IsDrained, cannotRun: spec.StartErr != nil,
-	}}
+	}
 	j.fg = runner.OpenForeground(ctx, connector, spec, j)
 	defer j.fg.Close()
 	err := j.loop(ctx)

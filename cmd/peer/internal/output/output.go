@@ -139,8 +139,7 @@ func (p *Printer) printItems(f Format, d Document) error {
 				return fmt.Errorf("read the response: %w", err)
 			}
 			if err := f.template.Execute(&out, v); err != nil {
-				var ee template.ExecError
-				if errors.As(err, &ee) {
+				if ee, ok := errors.AsType[template.ExecError](err); ok {
 					err = ee.Err
 				}
 				return exit.Usagef("the template cannot be applied to this output: %v", err)

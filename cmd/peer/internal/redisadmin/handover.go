@@ -56,7 +56,7 @@ type handover struct {
 // primary keeps accepting writes. So its writes are paused until it has become a replica. If the pause runs out
 // first, the safeguards take its place.
 func (a *Admin) handOver(ctx context.Context, primary node, sentinels []node) (warnings []string, err error) {
-	h := handover{Admin: a, replication: replication{primary: primary, sentinel: sentinels[0]}, sentinels: sentinels}
+	h := handover{Admin: a, primary: primary, sentinel: sentinels[0], sentinels: sentinels}
 	if h.server, err = a.connectTo(ctx, primary); err != nil {
 		return nil, err
 	}

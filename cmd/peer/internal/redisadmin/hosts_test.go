@@ -106,8 +106,8 @@ func (c *cluster) stepThrough(h *host, op operation, between func()) (changes in
 		ctx, interrupt := context.WithCancel(c.t.Context())
 		key := h.Path("redis.key")
 		admin, err := redisadmin.New(redisadmin.Config{
-			Settings: redisconn.Settings{URL: c.URL(), Files: &redisconn.Files{Paths: redisconn.Paths{Password: key, SentinelPassword: key}}},
-			Locks:    lockclient.Config{MajorityOf: 3}, Wait: 2 * time.Minute,
+			URL: c.URL(), Files: &redisconn.Files{Paths: redisconn.Paths{Password: key, SentinelPassword: key}},
+			Locks: lockclient.Config{MajorityOf: 3}, Wait: 2 * time.Minute,
 			LocalIPs: []netip.Addr{netip.MustParseAddr(h.IP)}, Lookup: net.DefaultResolver.LookupNetIP, Dial: h.Dial,
 			OnWait: func(reason string) { c.t.Logf("%s waits: %s", h.Name, reason) },
 			OnChange: func(change redisadmin.Change) {

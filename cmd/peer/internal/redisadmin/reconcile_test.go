@@ -83,7 +83,7 @@ func TestReconcileSucceedsOnlyIfTheChangeIsSaved(t *testing.T) {
 					}
 					return replyOK
 				}}
-				sentinel := node{endpoint: endpoint{addr: "10.0.0.1:26379", isSentinel: true}}
+				sentinel := node{addr: "10.0.0.1:26379", isSentinel: true}
 				_, err := network.admin().reconcile(t.Context(), func([]Change) plan {
 					p := plan{mustSave: []node{sentinel}}
 					if !tt.isInForce {
@@ -128,7 +128,7 @@ func TestSaveOfSentinel6IsJudgedByItsFile(t *testing.T) {
 					return replyOK
 				}}
 				sentinel := node{
-					endpoint: endpoint{addr: "10.0.0.1:26379", isSentinel: true}, isLocal: tt.isLocal,
+					addr: "10.0.0.1:26379", isSentinel: true, isLocal: tt.isLocal,
 					info: map[string]string{"redis_version": tt.version, "config_file": file},
 				}
 				result, err := network.admin().reconcile(t.Context(), func([]Change) plan { return plan{mustSave: []node{sentinel}} })

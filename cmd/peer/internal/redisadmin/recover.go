@@ -31,7 +31,7 @@ func planRecovery(r report, want goal, pauseBegan time.Time) plan {
 	p.changes = append(p.changes, Change{
 		Server: here.label, Summary: "resume its writes after an interrupted switch",
 		apply: func(ctx context.Context, a *Admin) ([]string, error) {
-			h := handover{Admin: a, replication: replication{primary: here}, sentinels: r.monitoring(), pauseBegan: pauseBegan}
+			h := handover{Admin: a, primary: here, sentinels: r.monitoring(), pauseBegan: pauseBegan}
 			switch addr, err := h.tryToEnd(ctx); {
 			case err != nil:
 				return nil, waitf("the primary may still move (%v)", err)

@@ -56,7 +56,7 @@ func (a *Admin) startTransfer(ctx context.Context, primary node, replicas []stri
 	if err != nil {
 		return nil, fmt.Errorf("read the term from %s: %w", primary.label, err)
 	}
-	t := &transfer{Admin: a, evidence: evidence{term: term, old: primary.addr}, recordTerm: recordTerm, origin: time.Now()}
+	t := &transfer{Admin: a, term: term, old: primary.addr, recordTerm: recordTerm, origin: time.Now()}
 	t.before = t.askWithClocks(ctx, append([]string{t.old}, replicas...))
 	return t, nil
 }

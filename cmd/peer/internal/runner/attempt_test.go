@@ -51,7 +51,7 @@ func newStage(role api.Role) *stage {
 	s := &stage{history: recorder.New(), signals: make(chan os.Signal, 1), lost: make(chan struct{}), done: make(chan struct{})}
 	s.lease = lockclient.Lease{Sent: time.Now(), TTL: 15 * time.Second}
 	s.attempt = NewAttempt(&Spec{
-		Request: locker.Request{Name: "demo", TTL: s.lease.TTL, Role: role}, Args: []string{"work"}, Grace: 5 * time.Second,
+		Name: "demo", TTL: s.lease.TTL, Role: role, Args: []string{"work"}, Grace: 5 * time.Second,
 		Out: &output.Printer{Name: "lock", Stderr: io.Discard},
 	}, s, AttemptOptions{guards: stageGuard{s}})
 	return s

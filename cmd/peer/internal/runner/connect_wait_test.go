@@ -96,7 +96,7 @@ func TestConnectWaitOptionLimitsRetriesWhileRedisIsDown(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				notes := make(lineChannel, 100)
 				spec := &Spec{
-					Request: locker.Request{Name: "demo", TTL: 15 * time.Second}, ConnectWait: tt.connectWait, TimeoutExitCode: exit.Timeout,
+					Name: "demo", TTL: 15 * time.Second, ConnectWait: tt.connectWait, TimeoutExitCode: exit.Timeout,
 					Out: &output.Printer{Name: "lock", Stderr: notes},
 				}
 				began := time.Now()

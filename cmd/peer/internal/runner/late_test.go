@@ -70,7 +70,7 @@ func TestDelayedHostSkipsAJobThatAnotherHostAlreadyRan(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				spec := &Spec{
-					Request: locker.Request{Name: "job", Wait: tt.wait}, Began: time.Now(), MinHold: 30 * s, ConnectWait: 120 * s,
+					Name: "job", Wait: tt.wait, Began: time.Now(), MinHold: 30 * s, ConnectWait: 120 * s,
 					NoHistory: tt.noHistory, TimeoutExitCode: exit.Timeout, Out: &output.Printer{Name: "lock", Stderr: io.Discard},
 				}
 				granted := time.Now().Add(tt.otherRanAt)
@@ -93,7 +93,7 @@ func TestLateSkipFailsIfItLeavesTheLockTaken(t *testing.T) {
 	for want, releaseErr := range map[int]error{exit.OK: nil, exit.Unavailable: errors.New("no majority")} {
 		synctest.Test(t, func(t *testing.T) {
 			spec := &Spec{
-				Request: locker.Request{Name: "job"}, Began: time.Now(), MinHold: 30 * time.Second, ConnectWait: time.Minute,
+				Name: "job", Began: time.Now(), MinHold: 30 * time.Second, ConnectWait: time.Minute,
 				Out: &output.Printer{Name: "lock", Stderr: io.Discard},
 			}
 			other := api.Run{Name: "job", Node: "b", Started: time.Now()}
