@@ -49,6 +49,9 @@ type Shard struct {
 	Node  string     `json:"node"`  // "" without an owner
 	Fence uint64     `json:"fence"` // 0 without an owner
 	Since *time.Time `json:"since"` // when the owner acquired the shard, by the Redis server's clock
+	// State is the state of the owner's member, and is omitted if that is alive or unknown. A leader on a
+	// failed host remains the owner until its lock expires, or for longer if only its agent has failed.
+	State State `json:"state,omitempty"`
 }
 
 // ShardHost is a host with candidates.

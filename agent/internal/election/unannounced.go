@@ -67,8 +67,8 @@ func (w *watchedElection) withUnannounced() []api.Candidate {
 	return append(slices.Clip(w.candidates), api.Candidate{ID: leader.Node, Owned: []api.Owned{{Fence: leader.Fence}}})
 }
 
-// ShardSets is like the function ShardSets, and also names the leaders that only Redis shows. Their hosts
-// are not among the Hosts.
+// ShardSets is like the function ShardSets, and also names the leaders that only Redis shows, which the
+// Hosts do not count. It marks each owner whose member is not alive.
 func (m *Monitor) ShardSets(v *cluster.View) []api.ShardSet {
 	sets := ShardSets(v)
 	leaders := *m.unannounced.Load()
@@ -78,5 +78,23 @@ func (m *Monitor) ShardSets(v *cluster.View) []api.ShardSet {
 			sets[i].Unowned = []int{}
 		}
 	}
+	markAbsentOwners(sets, v)
 	return sets
+}
+
+// markAbsentOwners sets the State of each shard whose owner is a member that is not alive.
+func markAbsentOwners(sets []api.ShardSet, v *cluster.View) {
+	states := map[string]api.State{}
+	for i := range v.Members {
+		if m := &v.Members[i]; states[m.Name] != api.StateAlive { // if two members have one name, prefer the live one
+			states[m.Name] = api.State(m.State)
+		}
+	}
+	for _, set := range sets {
+		for i, shard := range set.Shards {
+			if state := states[shard.Node]; state != api.StateAlive {
+				set.Shards[i].State = state
+			}
+		}
+	}
 }

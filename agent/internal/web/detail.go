@@ -277,6 +277,10 @@ func (d *Detail) fillElection(s Snapshot) {
 	d.Command = sanitize(hint.Line("peer shards %s", s.Query.Name))
 	d.JSON = apiPath("/v1/shards", s.Query.Name)
 	d.Summary = "no agent announces a candidate for this election"
+	if state, note := newHostStates(s.Members).troubleOfRuns(s.History.Runs); state != "" {
+		d.State = state
+		d.Summary += note
+	}
 	for _, set := range s.Shards.Elections {
 		state, note := newHostStates(s.Members).troubleOfOwners(set)
 		d.State = cmp.Or(state, "alive")
@@ -359,7 +363,7 @@ func (d *Detail) fillLock(s Snapshot) {
 				d.Summary = "finished on " + sanitize(h.Node) + "; the lock is kept by --at-least"
 				continue
 			}
-			holders = append(holders, sanitize(h.Node))
+			holders = append(holders, h.Node)
 		}
 	}
 	switch {
@@ -367,10 +371,14 @@ func (d *Detail) fillLock(s Snapshot) {
 		d.Summary = "its holder is not known"
 	case len(holders) == 1:
 		d.State = "held"
-		d.Summary = "held by " + holders[0]
+		d.Summary = "held by " + sanitize(holders[0])
 	case len(holders) > 1:
 		d.State = "held"
 		d.Summary = plural(len(holders), "holder")
+	}
+	if state, note := newHostStates(s.Members).worstTrouble(holders); state != "" {
+		d.State = state
+		d.Summary += note
 	}
 	d.addRuns(s, s.History.Runs)
 }

@@ -182,7 +182,17 @@ func (b timelineBuilder) electionWithoutCandidates(name string) Timeline {
 	if out.State != "failed" {
 		out.State = "left"
 	}
-	return out
+	return b.withTroubleOfRuns(out, b.terms[name])
+}
+
+// withTroubleOfRuns marks t as a problem if one of runs has not ended, and its host is failed or suspect.
+func (b timelineBuilder) withTroubleOfRuns(t Timeline, runs []api.Run) Timeline {
+	if state, note := b.hosts.troubleOfRuns(runs); state != "" {
+		t.State = worseState(t.State, state)
+		t.Note += note
+		t.Open = true
+	}
+	return t
 }
 
 // jobs returns the timelines of the names that are not elections.
@@ -296,6 +306,10 @@ func (b timelineBuilder) election(set api.ShardSet) Timeline {
 	lanes := map[string]Lane{}
 	for _, p := range terms {
 		lanes[p.Node] = hostLane(p.Node, "left", "no longer a candidate")
+		if p.Outcome == api.RunRunning { // its candidate may not be announced
+			state, note := b.hosts.troubleOfRun(p.Run)
+			lanes[p.Node] = hostLane(p.Node, cmp.Or(state, "alive"), "holds the lock"+note)
+		}
 	}
 	for _, c := range set.Conflicts {
 		out.State = "suspect"
@@ -482,13 +496,7 @@ func (b timelineBuilder) job(name string, all []api.Run) Timeline {
 	case problem != "", runFailed(last.Run):
 		out.State = "failed"
 	}
-	for _, p := range runs {
-		if state, note := b.hosts.troubleOfRun(p.Run); state != "" {
-			out.State = worseState(out.State, state)
-			out.Note += note
-			break
-		}
-	}
+	out = b.withTroubleOfRuns(out, all)
 	out.Open = isProblem(out.State) // a lane may show a failure from before the last success
 	if out.Open {
 		out.troubleAt = last.end

@@ -33,14 +33,46 @@ func (h hostStates) troubleOfRun(r api.Run) (state, note string) {
 	return h.describeTrouble(r.Node)
 }
 
+// troubleOfRuns is like troubleOfRun, for the one of runs whose host is in the worst state.
+func (h hostStates) troubleOfRuns(runs []api.Run) (state, note string) {
+	var nodes []string
+	for _, r := range runs {
+		if r.Outcome == api.RunRunning {
+			nodes = append(nodes, r.Node)
+		}
+	}
+	return h.worstTrouble(nodes)
+}
+
 // troubleOfOwners is like troubleOfRun, for the owner in set whose host is in the worst state.
 func (h hostStates) troubleOfOwners(set api.ShardSet) (state, note string) {
-	for _, host := range set.Hosts {
-		if host.Owned > 0 && h.trouble(host.Node) != "" && state != "failed" {
-			state, note = h.describeTrouble(host.Node)
+	return h.worstTrouble(ownersOf(set))
+}
+
+// worstTrouble is like troubleOfRun, for the one of nodes that is in the worst state.
+func (h hostStates) worstTrouble(nodes []string) (state, note string) {
+	for _, node := range nodes {
+		if h.trouble(node) != "" && state != "failed" {
+			state, note = h.describeTrouble(node)
 		}
 	}
 	return state, note
+}
+
+// ownersOf returns the hosts that own something in set, possibly more than once. Shards names only one of
+// several concurrent leaders, and Hosts does not count a leader that only Redis shows.
+func ownersOf(set api.ShardSet) (nodes []string) {
+	for _, shard := range set.Shards {
+		if shard.Node != "" {
+			nodes = append(nodes, shard.Node)
+		}
+	}
+	for _, host := range set.Hosts {
+		if host.Owned > 0 {
+			nodes = append(nodes, host.Node)
+		}
+	}
+	return nodes
 }
 
 func (h hostStates) describeTrouble(node string) (state, note string) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -25,6 +26,7 @@ each host owns. In an election without shards, the leader is shown as the owner 
 With NAME it lists each shard of that election: its owner, its fencing token, and for how
 long it has had that owner; -o name prints only the owners.
 A host whose candidate is not eligible is marked, and a note gives the reason.
+An owner whose host has failed is marked too: it keeps its lock until that expires.
 
 The data comes from gossip, so an election is missing if none of its candidates has an agent.
 ` + "`peer locks`" + ` shows its leader.
@@ -80,6 +82,10 @@ func runShards(inv *invocation) error {
 				inv.Note("%s is not eligible for %s: %s", output.Cell(h.Node), output.Cell(election.Name), output.Cell(cmp.Or(h.Reason, string(h.Ineligible))))
 			}
 		}
+		if i := slices.IndexFunc(election.Shards, ownerHasFailed); i >= 0 {
+			inv.Note("%s holds the lock of %s, but that host has failed; unless only its agent is down, nothing runs until the lock expires",
+				output.Cell(election.Shards[i].Node), output.Cell(election.Name))
+		}
 		for _, c := range election.Conflicts {
 			inv.Note("%s has %d shards, but a candidate on %s wants %d: start it with the same --shards",
 				output.Cell(election.Name), len(election.Shards), output.Cell(c.Node), max(c.Shards, 1))
@@ -92,7 +98,7 @@ func drawElections(t *output.Table, all api.Shards, wide bool) {
 	t.SetHeader("NAME", "SHARDS", "UNOWNED", "SERVICE", "HOSTS")
 	for _, election := range all.Elections {
 		var hosts []string
-		for _, h := range election.Hosts {
+		for _, h := range hostsAndOwners(election) {
 			text := fmt.Sprintf("%s=%d", h.Node, h.Owned)
 			if h.State != api.StateAlive {
 				text += " (" + string(h.State) + ")"
@@ -108,11 +114,28 @@ func drawElections(t *output.Table, all api.Shards, wide bool) {
 		if wide {
 			list = strings.Join(hosts, ", ")
 		}
-		if len(election.Unowned) > 0 {
+		if len(election.Unowned) > 0 || slices.ContainsFunc(election.Shards, ownerHasFailed) {
 			style = output.Bad
 		}
 		t.Add(style, election.Name, strconv.Itoa(len(election.Shards)), strconv.Itoa(len(election.Unowned)), election.Service, list)
 	}
+}
+
+func ownerHasFailed(s api.Shard) bool { return s.State == api.StateFailed }
+
+// hostsAndOwners returns the hosts of election, including that of a leader which only Redis shows.
+func hostsAndOwners(election api.ShardSet) []api.ShardHost {
+	hosts := slices.Clone(election.Hosts)
+	if len(election.Shards) != 1 || election.Shards[0].Node == "" {
+		return hosts
+	}
+	leader := election.Shards[0]
+	i, found := slices.BinarySearchFunc(hosts, leader.Node, func(h api.ShardHost, node string) int { return cmp.Compare(h.Node, node) })
+	if !found {
+		hosts = slices.Insert(hosts, i, api.ShardHost{Node: leader.Node, State: cmp.Or(leader.State, api.StateAlive)})
+	}
+	hosts[i].Owned = max(hosts[i].Owned, 1)
+	return hosts
 }
 
 func drawShards(t *output.Table, election api.ShardSet) {
@@ -120,9 +143,17 @@ func drawShards(t *output.Table, election api.ShardSet) {
 	for _, s := range election.Shards {
 		if s.Since == nil {
 			t.Add(output.Bad, strconv.Itoa(s.Shard), "-", "-", "-")
-		} else {
-			t.Add(output.Plain, strconv.Itoa(s.Shard), s.Node, fmt.Sprint(s.Fence), output.FormatDuration(max(time.Since(*s.Since), 0)))
+			continue
 		}
+		owner := s.Node
+		if s.State != "" {
+			owner += " (" + string(s.State) + ")"
+		}
+		style := output.Plain
+		if ownerHasFailed(s) {
+			style = output.Bad
+		}
+		t.Add(style, strconv.Itoa(s.Shard), owner, fmt.Sprint(s.Fence), output.FormatDuration(max(time.Since(*s.Since), 0)))
 	}
 }
 
