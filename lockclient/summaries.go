@@ -36,7 +36,7 @@ func (c *Client) RunSummaries(ctx context.Context) ([]RunSummary, error) {
 }
 
 // ForgetSummary removes the summary of name until its next run, and reports whether there was one.
-// It also ends what RunReport.Expect has stated. The runs stay in the history.
+// It also ends what RunReport.Expect has stated. The runs stay in the history; see Run.ForgottenAs.
 // While name or one of its shards runs, it returns a *HeldError.
 func (c *Client) ForgetSummary(ctx context.Context, name string) (existed bool, err error) {
 	if err := checkName(name); err != nil {
@@ -49,7 +49,16 @@ func (c *Client) ForgetSummary(ctx context.Context, name string) (existed bool, 
 	if i := slices.IndexFunc(runs, func(r Run) bool { return r.Outcome == RunRunning }); i >= 0 {
 		return false, &HeldError{Name: runs[i].Name, Holder: Holder{Node: runs[i].Node, Since: runs[i].Started}}
 	}
-	r := c.store.run(ctx, script.HistoryOf(c.cfg.Prefix).Forget(name), 0)
+	history := script.HistoryOf(c.cfg.Prefix)
+	index, err := c.evalStrings(ctx, history.Names(name)) // each name is followed by a time
+	if err != nil {
+		return false, fmt.Errorf("forget %q: %w", name, err)
+	}
+	var shards []string
+	for entry := range slices.Chunk(index, 2) {
+		shards = append(shards, entry[0])
+	}
+	r := c.store.run(ctx, history.Forget(name, shards), 0)
 	if r.Err != nil {
 		return false, fmt.Errorf("forget %q: %w", name, r.Err)
 	}

@@ -105,7 +105,38 @@ func allElections(s Snapshot) ElectionIndex {
 			out[name] = shards
 		}
 	}
+	for lock, r := range newestRuns(s.History.Runs) {
+		kind := lockclient.RunKind(r.ForgottenAs)
+		name := lock
+		if kind == lockclient.KindShard {
+			name, _ = splitShardLock(lock)
+		}
+		if out[name] == 0 {
+			out.AddRecorded(name, kind)
+		}
+	}
 	return out
+}
+
+// newestRuns returns the newest of runs for each lock.
+func newestRuns(runs []api.Run) map[string]api.Run {
+	newest := map[string]api.Run{}
+	for _, r := range runs {
+		if other, found := newest[r.Name]; !found || r.Started.After(other.Started) {
+			newest[r.Name] = r
+		}
+	}
+	return newest
+}
+
+// isForgotten reports whether nothing among runs has run since `peer history --forget`.
+func isForgotten(runs []api.Run) bool {
+	for _, r := range newestRuns(runs) {
+		if r.ForgottenAs == "" {
+			return false
+		}
+	}
+	return len(runs) > 0
 }
 
 // ElectionOf returns the election that a lock belongs to. If there is none, ok is false and name
@@ -179,6 +210,9 @@ func (b timelineBuilder) electionWithoutCandidates(name string) Timeline {
 	}
 	out := b.election(api.ShardSet{Name: name, Shards: make([]api.Shard, shards)})
 	out.Note = "no known candidates"
+	if isForgotten(b.terms[name]) {
+		out.Note = "forgotten"
+	}
 	if out.State != "failed" {
 		out.State = "left"
 	}
@@ -480,6 +514,9 @@ func (b timelineBuilder) job(name string, all []api.Run) Timeline {
 	}
 	out.Lanes = win.drawLanes(lanes, runs, false)
 	switch problem := problemOf(b.expected, name); {
+	case isForgotten(all):
+		out.State = "left"
+		out.Note = "forgotten; " + out.Note
 	case problem == api.RunOverdue && last.Outcome == api.RunRunning:
 		out.State = "suspect"
 		out.Note = "overdue: " + out.Note
@@ -520,6 +557,9 @@ func runState(r api.Run) string {
 func (b timelineBuilder) describeRun(p period) string {
 	if p.Outcome == api.RunRunning {
 		return "running for " + formatDuration(b.now.Sub(p.Started))
+	}
+	if p.Outcome == api.RunVanished { // the time of its end is unknown
+		return "began " + formatAgo(b.now, p.Started) + " and vanished"
 	}
 	return describeOutcome(p.Run) + ", " + formatAgo(b.now, p.end)
 }

@@ -147,6 +147,15 @@ failed b (exit 2, 29 min ago) failed:50+1 cross:51+0
 `,
 		},
 		{
+			"a run whose end is unknown",
+			api.ShardSet{},
+			[]api.Run{runBetween("backup", "a", 60, 0, api.RunVanished, 0, "")},
+			`failed backup: began 1 h ago and vanished; from 1 h ago
+failed a (began 1 h ago and vanished) unknown:0+0 cross:0+0
+after 11:00:00 a vanished: it never reported an end
+`,
+		},
+		{
 			"a success that was kept longer than the failures after it",
 			api.ShardSet{Name: "cron", Shards: []api.Shard{owner(0, leads)}, Hosts: []api.ShardHost{candidate("c", 1)}},
 			[]api.Run{leads, runBetween("cron", "c", 60, 45, api.RunExited, 0, "")},
@@ -433,4 +442,30 @@ func TestTermsOfAnElectionAreNeverShownAsAJob(t *testing.T) {
 			t.Errorf("%s: the election is shown as %q, want %q", tt.name, row.State+": "+row.Note, tt.want)
 		}
 	}
+}
+
+func TestForgottenWorkIsGreyAndKeepsItsSection(t *testing.T) {
+	failure := func(name string, minutesAgo float64, forgottenAs string) api.Run {
+		r := runBetween(name, "a", minutesAgo, minutesAgo-1, api.RunExited, 143, "")
+		r.ForgottenAs = forgottenAs
+		return r
+	}
+	v := web.NewView(web.Snapshot{Status: api.Status{AsOf: asOf}, History: api.History{Runs: []api.Run{
+		failure("again", 5, ""), failure("again", 10, "leader"), failure("export", 10, "periodic"),
+		failure("cron", 10, "leader"), failure("cron", 20, ""), failure("mail/0", 10, "shard"), failure("mail/1", 10, "shard"),
+	}}})
+	if got, want := statesOf(v.Jobs), []string{"failed again", "left export"}; !slices.Equal(got, want) {
+		t.Errorf("jobs = %q, want %q", got, want)
+	}
+	if got, want := statesOf(v.Elections), []string{"left cron", "left mail"}; !slices.Equal(got, want) {
+		t.Errorf("elections = %q, want %q", got, want)
+	}
+}
+
+// statesOf returns the state and the name of each row.
+func statesOf(list web.TimelineList) (rows []string) {
+	for _, row := range list.Rows {
+		rows = append(rows, row.State+" "+row.Name)
+	}
+	return rows
 }

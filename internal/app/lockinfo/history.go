@@ -24,6 +24,7 @@ func ReadHistory(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) 
 			run.ExpectMS = r.KeptExpect.Milliseconds()
 		}
 		run.Maintenance = r.Maintenance
+		run.ForgottenAs = string(r.ForgottenAs)
 		if !seen[r.Name] && !r.Maintenance {
 			seen[r.Name] = true
 			if due, _ := schedule.Due(r); !due.IsZero() {
