@@ -163,7 +163,7 @@ func TestPageSaysWhenLockListIsTruncated(t *testing.T) {
 func TestInvalidPageQueriesAreRejected(t *testing.T) {
 	testenv.Bubble(t, func(t *testing.T) {
 		e := startServer(t, newFakeAgent())
-		for _, target := range []string{"/?member=a&lock=b", "/?span=0s", "/?sort=age", "/page.json?span=week", "/?members=a"} {
+		for _, target := range []string{"/?member=a&lock=b", "/?span=0s", "/?sort=age", "/page.json?span=week"} {
 			if got := e.get(target); got.code != 400 {
 				t.Errorf("GET %s: status = %d, want 400", target, got.code)
 			}

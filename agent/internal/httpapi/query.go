@@ -37,6 +37,15 @@ func parseQuery(raw string, known []string) *query {
 	return q
 }
 
+// withOnlyKnown returns the raw query without any parameters other than known, even malformed ones.
+func withOnlyKnown(raw string, known []string) string {
+	pairs := slices.DeleteFunc(strings.Split(raw, "&"), func(pair string) bool {
+		name, _, _ := strings.Cut(pair, "=")
+		return !slices.Contains(known, name)
+	})
+	return strings.Join(pairs, "&")
+}
+
 // fail records a 400 error with a suggested fix, unless an earlier error is recorded.
 func (q *query) fail(fix, format string, args ...any) {
 	if q.err == nil {

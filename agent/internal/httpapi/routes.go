@@ -10,13 +10,19 @@ import (
 )
 
 // A route is one method and path of the API, with its required access level and its handler. A
-// request with a query parameter that is not in params is rejected.
+// request with a query parameter that is not in params is rejected, except by the status page.
 type route struct {
 	pattern string
 	level   access.Level // the minimum; a handler may require more for some requests
 	params  []string
 	handler func(*request) (any, error)
 }
+
+// The routes of the status page ignore unknown parameters, which mail and chat programs add to links.
+const (
+	pageRoute     = "GET /{$}"
+	pageDataRoute = "GET /page.json"
+)
 
 // These patterns have names because router.routeOf logs, measures or limits them differently.
 const (
@@ -49,8 +55,8 @@ func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []
 	metrics.streams = events.streams
 	metrics.lockWaits = &locks.inFlight
 	return []route{
-		{"GET /{$}", access.Read, pageParams, page.html},
-		{"GET /page.json", access.Read, pageParams, page.data},
+		{pageRoute, access.Read, pageParams, page.html},
+		{pageDataRoute, access.Read, pageParams, page.data},
 		{"GET " + web.AssetPrefix + "{file...}", access.Read, nil, page.asset},
 
 		{"GET /livez", access.Probe, []string{"verbose"}, status.live},
