@@ -31,3 +31,16 @@ func TestFilterFindsFailedJobs(t *testing.T) {
 		t.Errorf("jobs = %+v, want only backup", rows)
 	}
 }
+
+func TestWaitersAreShownWithTheirCommandAndRole(t *testing.T) {
+	s := web.Snapshot{Locks: api.Locks{Locks: []api.Lock{{Name: "backup", Waiters: []api.LockWaiter{
+		{Node: "a", PID: 7, Command: "dump.sh", Role: api.RoleJob}, {Node: "b", PID: 8, Command: "psql", Role: api.RoleWork}, {Node: "c"},
+	}}}}}
+	var got []string
+	for _, w := range web.NewView(s).Locks.Rows[0].Waiters {
+		got = append(got, w.Text)
+	}
+	if want := []string{"a: dump.sh, pid 7 (job)", "b: psql, pid 8", "c"}; !slices.Equal(got, want) {
+		t.Errorf("waiters = %q, want %q", got, want)
+	}
+}

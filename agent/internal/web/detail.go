@@ -327,7 +327,7 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 		}
 		var waiters []string
 		for _, w := range l.Waiters[:min(len(l.Waiters), maxWaiters)] {
-			waiters = append(waiters, w.Node)
+			waiters = append(waiters, describeWaiter(w))
 		}
 		if more := len(l.Waiters) - maxWaiters; more > 0 {
 			waiters = append(waiters, strconv.Itoa(more)+" more")
@@ -337,7 +337,7 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 			number = ""
 		}
 		rows = append(rows, Row{Key: number, State: state, Cells: []Cell{
-			textCell(number), owner, textCell(since), textCell(fence), textCell(holder), textCell(strings.Join(waiters, ", ")),
+			textCell(number), owner, textCell(since), textCell(fence), textCell(holder), textCell(strings.Join(waiters, "; ")),
 		}})
 	}
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) })

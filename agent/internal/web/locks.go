@@ -153,13 +153,24 @@ func lockRows(l api.Lock, states hostStates, now time.Time) []Lock {
 		r.Fence = strconv.FormatUint(h.Fence, 10)
 	}
 	for _, w := range l.Waiters {
-		text := w.Node
-		if w.PID != 0 {
-			text += ", pid " + strconv.Itoa(w.PID)
-		}
-		rows[0].Waiters = append(rows[0].Waiters, Waiter{Key: rowKey(w.Position, text), Text: sanitize(text)})
+		text := describeWaiter(w)
+		rows[0].Waiters = append(rows[0].Waiters, Waiter{Key: rowKey(w.Position, text), Text: text})
 	}
 	return rows
+}
+
+// roleNotes has a suffix for the roles that say more than that a process wants the lock.
+var roleNotes = map[api.Role]string{
+	api.RoleJob: " (job)", api.RoleLeader: " (candidate)", api.RoleFixedLeader: " (candidate)", api.RoleShard: " (candidate)",
+}
+
+// describeWaiter returns the host, the process and the role of w, such as "b: backup.sh, pid 42 (job)".
+func describeWaiter(w api.LockWaiter) string {
+	text := sanitize(w.Node)
+	if process := describeProcess(&api.LockHolder{Command: w.Command, PID: w.PID}, time.Time{}); process != "" {
+		text += ": " + process
+	}
+	return text + roleNotes[w.Role]
 }
 
 // describeProcess describes the process that holds a lock. Unless now is zero, it includes how

@@ -412,7 +412,7 @@ func TestLockTableShowsHoldersWaitersAndRedisErrors(t *testing.T) {
 	v := web.NewView(s)
 	l := v.Locks.Rows[0]
 	if l.Node != "b" || l.Process != "make, pid 7, for 12 min" || l.HolderState != "failed" || l.Fence != "18446744073709551615" ||
-		l.Remaining != "8.2 s of 15 s" || l.Link != "/?lock=deploy%2Feu" || l.Waiters[0].Text != "a, pid 9" || l.Waiters[1].Text != "c" {
+		l.Remaining != "8.2 s of 15 s" || l.Link != "/?lock=deploy%2Feu" || l.Waiters[0].Text != "a: pid 9" || l.Waiters[1].Text != "c" {
 		t.Errorf(`row of the held lock = %+v, want the failed holder "b", 8.2 s left, and the waiters "a" and "c"`, l)
 	}
 	if l := v.Locks.Rows[1]; l.State != "freed" || l.Node != "nobody yet" || l.Remaining != "–" || l.HolderState != "" {

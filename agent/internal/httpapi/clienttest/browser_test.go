@@ -288,7 +288,7 @@ func TestStatusPageRendersAndUpdatesInABrowser(t *testing.T) {
 		waitFor(t, ctx, "the lock", rows+`.includes("deploy")`)
 		row := eval[string](t, ctx, rows)
 		at := -1
-		for _, want := range []string{"deploy", "b", "make, pid 42, for 1 min 5 s", "17", "of 15 s", "c, pid 43", "a, pid 44"} {
+		for _, want := range []string{"deploy", "b", "make, pid 42, for 1 min 5 s", "17", "of 15 s", "c: pid 43", "a: pid 44"} {
 			i := strings.Index(row, want)
 			if i < at {
 				t.Errorf("%q is missing or out of order in the lock's row %q", want, row)
