@@ -117,8 +117,7 @@ func CheckRedis(b api.LockBackend, required bool) api.Check {
 	case lockinfo.RedisConnecting:
 		c.Text = "locks do not work: Redis " + b.Addr + " has not responded yet"
 	case lockinfo.RedisPaused:
-		left := time.Duration(b.PausedMS) * time.Millisecond
-		c.Text = "locks are paused for another " + describe.Remaining(left) + ", because Redis has restarted or failed over"
+		c.Text = "locks are paused for another " + describe.Pause(b) + ", because Redis has restarted or failed over"
 	case lockinfo.RedisDown:
 		c.Text = "locks do not work: " + b.LastError
 	}

@@ -86,7 +86,7 @@ func TestReadinessAndVerdictInEachStateOfRedis(t *testing.T) {
 		{"none", api.LockBackend{Kind: api.BackendNone}, api.CheckPass, "no Redis is configured, so there are no locks", "no locks"},
 		{"connecting", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379"}, api.CheckWarn, "locks do not work: Redis db:6379 has not responded yet", ""},
 		{"up", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", Up: true}, api.CheckPass, "Redis is reachable at db:6379", "locks ok"},
-		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000}, api.CheckWarn, "locks are paused for another 9s, because Redis has restarted or failed over", ""},
+		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000, JobsPausedMS: 294_000}, api.CheckWarn, "locks are paused for another 9s, and jobs for 4m54s, because Redis has restarted or failed over", ""},
 		{"down", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "refused"}, api.CheckWarn, "locks do not work: refused", ""},
 	} {
 		check := CheckRedis(c.backend, false)

@@ -24,7 +24,7 @@ var warningCaveats = map[string]string{
 	warning.OutOfRotation:      "this member is out of rotation",
 	warning.PacketsLost:        "heartbeats are being lost",
 	warning.RedisDiffers:       "members do not share their locks",
-	warning.RedisNewPrimary:    "locks with a long time to live are still paused",
+	warning.RedisNewPrimary:    "jobs and other locks with a long time to live are still paused",
 	warning.RedisNoFailover:    "Redis may be unable to fail over",
 	warning.RedisPassword:      "this host cannot log in to Redis",
 	warning.RedisTLS:           "this host cannot log in to Redis",

@@ -30,7 +30,7 @@ func TestCaveatsNameMissingRedundancyOnce(t *testing.T) {
 	for codes, want := range map[string]string{
 		"gossip_unencrypted stalled":          "",
 		"redis_replication redis_no_failover": "a Redis server is missing and Redis may be unable to fail over",
-		"redis_new_primary redis_replication": "a Redis server is missing and locks with a long time to live are still paused",
+		"redis_new_primary redis_replication": "a Redis server is missing and jobs and other locks with a long time to live are still paused",
 		"majority_too_low":                    "Redis has too many servers",
 		"not_heard packets_lost":              "heartbeats are being lost",
 	} {
