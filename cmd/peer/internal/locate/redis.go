@@ -56,6 +56,9 @@ func (l *Locator) Redis(ctx context.Context, configure func(*lockclient.Config))
 		}
 	}
 	cfg.Node = settings.Name
+	if cfg.Node == "" {
+		cfg.Node = veto.agentName(ctx)
+	}
 	configure(&cfg)
 	client, err := lockclient.Start(cfg)
 	if err == nil {

@@ -35,6 +35,16 @@ func (v *agentVeto) agentStatus(ctx context.Context) api.Status {
 	return v.status
 }
 
+// agentName returns the name of this host's agent if that uses the same Redis, or else "". An agent that got its
+// name from a flag or from its own environment would otherwise run this host's work under a second name.
+func (v *agentVeto) agentName(ctx context.Context) string {
+	status := v.agentStatus(ctx)
+	if status.Locks.Backend.Keyspace != v.keyspace {
+		return ""
+	}
+	return status.Node.Name
+}
+
 // maxAge returns how long the last status is reused. It is brief while requests wait for the first verdict.
 func (v *agentVeto) maxAge() time.Duration {
 	if v.status.Locks.Backend.Uncompared {
