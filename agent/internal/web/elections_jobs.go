@@ -610,6 +610,11 @@ func (w window) drawLanes(lanes map[string]Lane, runs []period, sharded bool) []
 		} else {
 			l.Bars = w.runBars(byHost[node])
 		}
+		for i, bar := range l.Bars {
+			if bar.Kind == "running" && l.State == "failed" { // its host has failed, so it may have ended
+				l.Bars[i].Kind = "unknown"
+			}
+		}
 		out = append(out, l)
 	}
 	return out

@@ -34,6 +34,9 @@ func TestLeaderIsShownInTheStateOfItsHost(t *testing.T) {
 			if row.State != string(state) || lane.State != string(state) || !row.Open {
 				t.Errorf("leader from %s: the row is %s (open: %v) and its lane is %s, want both %s and open", source, row.State, row.Open, lane.State, state)
 			}
+			if isRunning := lane.Bars[0].Kind == "running"; isRunning == (state == api.StateFailed) {
+				t.Errorf("leader from %s on a %s host: its term is drawn as %s", source, state, lane.Bars[0].Kind)
+			}
 			for _, kind := range []web.Kind{web.KindElection, web.KindLock} {
 				s.Query = web.Query{Kind: kind, Name: "cron"}
 				if got := web.NewView(s).Detail.State; got != string(state) {

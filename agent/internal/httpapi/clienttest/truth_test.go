@@ -66,6 +66,36 @@ func TestStatusPageTellsTheTruth(t *testing.T) {
 		}
 	})
 
+	t.Run("a leader on a dead host is never green", func(t *testing.T) {
+		a := newFakeAgent()
+		a.addWork("cron", "backup", "c")
+		a.history.Runs = nil
+		ctx := open(t, a, "")
+		wantTimelines(t, ctx, "alive cron")
+		leader := a.shards.Elections[0].Shards[0]
+		// The lease passes through these steps: gossip drops the claim, and the agent then reads it from Redis.
+		for i, step := range []struct {
+			member string
+			shard  api.Shard
+			want   string
+		}{{"suspect", api.Shard{}, "failed"}, {"suspect", leader, "suspect"}, {"failed", leader, "failed"}} {
+			set := api.ShardSet{Name: "cron", Shards: []api.Shard{step.shard}, Hosts: []api.ShardHost{
+				{Node: "b", State: api.StateAlive}, {Node: "c", State: api.State(step.member)},
+			}}
+			if step.shard.Node == "" {
+				set.Unowned = []int{0}
+			}
+			a.setState("c", step.member)
+			a.change(func(a *fakeAgent) {
+				a.shards.Elections = []api.ShardSet{set}
+				a.status.Cluster.Label = fmt.Sprint(i)
+			})
+			a.emit("updated", "a step")
+			waitFor(t, ctx, "a refresh", fmt.Sprintf(`document.querySelector(".cluster bdi").textContent === "%d"`, i))
+			wantTimelines(t, ctx, step.want+" cron")
+		}
+	})
+
 	t.Run("a failed job comes before failed locks, and a link leads to the rest", func(t *testing.T) {
 		a := newFakeAgent()
 		for i := range 22 {
