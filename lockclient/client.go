@@ -52,6 +52,9 @@ type Client struct {
 	counters  counters
 	pages     pageCache
 
+	suspensions suspensionMemory
+	watched     atomic.Pointer[[]script.Group] // see WatchedSummaries
+
 	closing atomic.Bool   // set when Close or Abandon begins
 	closed  chan struct{} // closed when the shutdown has finished
 }

@@ -38,6 +38,9 @@ func Temporary(err error) bool {
 // done, Elect returns its cause. While Redis or its replicas cannot be reached, it tries
 // again; it returns errors that waiting does not fix. If lead panics, Elect releases the lock.
 //
+// After `peer suspend`, lead's context ends with ErrSuspended, and the lock stays held until lead has
+// returned. Elect then waits until the name is resumed.
+//
 // Two leaders can overlap only where two holders of a lock can, see the package documentation. The
 // protected resource can reject the older leader's writes by their fencing token (Lock.Fence).
 func (c *Client) Elect(ctx context.Context, name string, lead func(context.Context, *Lock) error, opts ...Option) error {
@@ -53,7 +56,7 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 		r.holderMeta.Role = string(RoleFixedLeader)
 	})
 	for attempt := 0; ; attempt++ {
-		l, err := c.Acquire(ctx, name, opts...)
+		l, err := c.acquireUnlessSuspended(ctx, name, opts)
 		if err != nil {
 			if ctx.Err() == nil && Temporary(err) {
 				retryState.reportRetry(err)
@@ -70,11 +73,13 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 			return fmt.Errorf("elect for %q: %w", name, err)
 		}
 		attempt = 0
-		lost, err := l.runTerm(ctx, lead)
-		if !lost {
+		interrupted, err := l.runTerm(ctx, lead)
+		if !interrupted {
 			return err
 		}
-		c.cfg.Logger.Warn("leadership lost; campaigning again", "lock", name, "fence", l.fence, "err", l.Err())
+		if errors.Is(l.Err(), ErrLost) {
+			c.cfg.Logger.Warn("leadership lost; campaigning again", "lock", name, "fence", l.fence, "err", l.Err())
+		}
 		// Wait, because the cause of the loss may still exist.
 		if !c.store.waitBeforeRetry(ctx, 0) {
 			return fmt.Errorf("elect for %q: %w", name, cmp.Or(context.Cause(ctx), ErrClosed))
@@ -82,16 +87,19 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 	}
 }
 
-// runTerm runs lead, and reports whether Elect should campaign again because l was lost. Otherwise
-// it releases l, even if lead panics or ends its goroutine, and returns Elect's result.
-func (l *Lock) runTerm(ctx context.Context, lead func(context.Context, *Lock) error) (lost bool, err error) {
+// runTerm runs lead, and reports whether Elect should campaign again because l was lost or suspended.
+// Otherwise it returns Elect's result. It releases l, even if lead panics or ends its goroutine.
+func (l *Lock) runTerm(ctx context.Context, lead func(context.Context, *Lock) error) (interrupted bool, err error) {
+	term, stop := l.client.untilSuspended(ctx, l.req.name)
 	defer func() {
-		lost = ctx.Err() == nil && errors.Is(l.Err(), ErrLost)
+		stop()
+		lost := ctx.Err() == nil && errors.Is(l.Err(), ErrLost)
+		interrupted = lost || ctx.Err() == nil && errors.Is(context.Cause(term), ErrSuspended)
 		if !lost {
 			err = errors.Join(cmp.Or(err, context.Cause(ctx)), l.releaseAfterRun(ctx))
 		}
 	}()
-	return false, l.run(ctx, lead)
+	return false, l.run(term, lead)
 }
 
 // run calls f with a context that is cancelled when ctx is done, or l is lost or released.

@@ -122,6 +122,7 @@ func (c *Client) findHold(ctx context.Context, r *request) (script.Hold, error) 
 	if err != nil { // it was released, and only its minimum duration keeps it
 		return hold, ErrNotHeld
 	}
+	r.holderMeta.Role = hold.Role
 	return hold, checkTTL(r.TTL)
 }
 

@@ -23,16 +23,23 @@ type RunSummary struct {
 // equals the least recently used. Running elections are dropped after all others, except for jobs
 // with a RunReport.Expect, which are dropped last.
 func (c *Client) RunSummaries(ctx context.Context) ([]RunSummary, error) {
-	texts, err := c.evalStrings(ctx, script.HistoryOf(c.cfg.Prefix).Summaries())
+	all, _, err := c.readSummaries(ctx)
+	return all, err
+}
+
+// readSummaries also returns when each summary expires.
+func (c *Client) readSummaries(ctx context.Context) (all []RunSummary, expires []time.Time, err error) {
+	history := script.HistoryOf(c.cfg.Prefix)
+	texts, err := c.evalStrings(ctx, history.Summaries())
 	if err != nil {
-		return nil, fmt.Errorf("read the history: %w", err)
+		return nil, nil, fmt.Errorf("read the history: %w", err)
 	}
-	var all []RunSummary
 	for i := 0; i+1 < len(texts); i += 2 {
-		kind, success, changes := script.DecodeSummary(texts[i+1])
+		kind, success, changes, written := script.DecodeSummary(texts[i+1])
 		all = append(all, RunSummary{Name: texts[i], Kind: RunKind(kind), LastSuccess: success, OwnerChanges: changes})
+		expires = append(expires, written.Add(history.Retention))
 	}
-	return all, nil
+	return all, expires, nil
 }
 
 // ForgetSummary removes the summary of name until its next run, and reports whether there was one.
