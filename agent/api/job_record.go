@@ -58,6 +58,9 @@ type JobState struct {
 	Hold   *LockHold  `json:"hold"`   // null if the job's lock is free
 	Now    time.Time  `json:"now"`    // by the Redis server's clock
 	Node   string     `json:"node"`   // the name under which this agent's host holds locks
+	// Suspension is the job's newest one, even if it has ended. It was read just after the other fields.
+	Suspension  *Suspension `json:"suspension,omitempty"`
+	IsSuspended bool        `json:"is_suspended,omitempty"` // Suspension is in force
 }
 
 // JobUpdate is the body of PUT /v1/jobs/{name}/record.

@@ -31,13 +31,14 @@ type leaseKeeper struct {
 }
 
 // keepLease renews l, even after ctx is done. If the lock is lost or about to expire, it calls onLoss
-// at once. The caller must call finish, release the lock, and then call close.
+// at once. It also calls onLoss with ErrSuspended, but then keeps renewing. The caller must call finish,
+// release the lock, and then call close.
 func (c *Client) keepLease(ctx context.Context, l Lease, onLoss func(error)) *leaseKeeper {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	k := &leaseKeeper{name: l.Name, onLoss: onLoss, cancel: cancel, done: make(chan struct{}), stopBy: l.Deadline.Add(-l.stopMargin())}
 	k.start = time.AfterFunc(renewAfter, func() {
 		defer close(k.done)
-		c.resume(ctx, l, resumeOptions{margin: l.stopMargin(), justGranted: true}, k.observe)
+		c.resume(ctx, l, resumeOptions{margin: l.stopMargin(), justGranted: true, onSuspended: func() { onLoss(ErrSuspended) }}, k.observe)
 		k.checkDeadline()
 	})
 	return k

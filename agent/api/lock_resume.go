@@ -36,6 +36,7 @@ func isDirectConn(conn net.Conn, acquired HoldEvent) bool {
 type resumeOptions struct {
 	margin      time.Duration // every deadline counts as this much earlier
 	justGranted bool          // the first renewal is not due yet
+	onSuspended func()        // may be nil; see Lease.Suspended
 }
 
 // resume keeps a lease of Do, or of a hold whose agent has stopped: it renews l across
@@ -61,6 +62,9 @@ func (c *Client) resume(ctx context.Context, l Lease, o resumeOptions, yield fun
 			l.Deadline = renewed.Deadline.Add(-o.margin)
 			failures = 0
 			reason = ""
+			if renewed.Suspended && o.onSuspended != nil {
+				o.onSuspended()
+			}
 			if !yield(heldUntil(l.Deadline, ""), nil) {
 				return
 			}

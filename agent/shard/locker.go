@@ -27,8 +27,8 @@ type Lock interface {
 }
 
 // InRedis returns a Locker that takes locks with c and these options. With this Locker, Redis
-// also ensures that all candidates use the same number of shards. That check is lost if the
-// Locker is wrapped in another.
+// also ensures that all candidates use the same number of shards, and `peer suspend` stops the
+// workers. Both are lost if the Locker is wrapped in another.
 func InRedis(c *lockclient.Client, opts ...lockclient.Option) Locker {
 	return inRedis{elector.NewRedis(c, opts...), c}
 }

@@ -32,6 +32,7 @@ var warningCaveats = map[string]string{
 	warning.SeedsRefuseKey:     "there may be two clusters",
 	warning.ServiceAddress:     "a service listens only on loopback",
 	warning.ServicesDamaged:    "stored services were not restored",
+	warning.Unwatched:          "Redis has lost the history of runs",
 
 	warning.Advertise:         noCaveat,
 	warning.DataDir:           noCaveat,

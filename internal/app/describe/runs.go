@@ -2,6 +2,7 @@ package describe
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/peerhq/peer/agent/api"
 )
@@ -9,30 +10,29 @@ import (
 // RunProblems returns a clause for a headline that counts the jobs and elections with a problem.
 // problems must not be empty.
 func RunProblems(problems []api.ExpectedName) string {
-	jobs := 0
+	counts := map[api.SubjectKind]int{}
 	for _, p := range problems {
-		if KindOfRun(p.Problem) == api.SubjectJob {
-			jobs++
+		counts[KindOfRun(p.Problem)]++
+	}
+	var subjects []string
+	for _, kind := range []api.SubjectKind{api.SubjectJob, api.SubjectElection, api.SubjectSuspension} {
+		if counts[kind] > 0 {
+			subjects = append(subjects, count(counts[kind], string(kind)))
 		}
 	}
-	elections := len(problems) - jobs
-	predicate := " need attention"
 	if len(problems) == 1 {
-		predicate = " needs attention"
+		return subjects[0] + " needs attention"
 	}
-	switch {
-	case elections == 0:
-		return count(jobs, "job") + predicate
-	case jobs == 0:
-		return count(elections, "election") + predicate
-	}
-	return count(jobs, "job") + " and " + count(elections, "election") + predicate
+	return strings.Join(subjects, " and ") + " need attention"
 }
 
-// KindOfRun says whether a job or an election has this problem.
+// KindOfRun says whether a job, an election or a suspension has this problem.
 func KindOfRun(problem api.RunProblem) api.SubjectKind {
-	if problem == api.RunFailed || problem == api.RunOverdue {
+	switch problem {
+	case api.RunFailed, api.RunOverdue:
 		return api.SubjectJob
+	case api.RunSuspended:
+		return api.SubjectSuspension
 	}
 	return api.SubjectElection
 }

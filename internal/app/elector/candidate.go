@@ -23,6 +23,8 @@ type Candidate struct {
 	plan atomic.Pointer[rules.Plan]
 	done chan struct{}
 
+	watchesSuspension atomic.Bool // see rules.Decision
+
 	// events carries the results of background calls to the event loop in run.
 	events     chan func(now time.Time)
 	ctx        context.Context // cancelled when the event loop ends
@@ -133,6 +135,9 @@ func (c *Candidate) run(stop context.CancelFunc) {
 	if c.cfg.Publisher != nil {
 		c.startEntryWriters()
 	}
+	if c.cfg.Suspension != nil {
+		c.goroutines.Go(c.watchSuspension)
+	}
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -191,6 +196,7 @@ func agentMayRestart(err error) bool {
 func (c *Candidate) apply(d rules.Decision) {
 	c.plan.Store(c.machine.Plan())
 	c.announce(d)
+	c.watchesSuspension.Store(d.WatchesSuspension)
 	if c.cfg.Publisher != nil {
 		c.rosterWriter.setText(d.RosterText)
 		c.priorityWriter.setText(d.RequestText)

@@ -112,6 +112,8 @@ type Config struct {
 	Locker    Locker
 	Publisher Publisher // if nil, only gossip detects a differing number of shards
 	Announcer Announcer // the Candidate closes it
+	// Suspension returns the suspension of the election name, or nil. If the field is nil, the candidate ignores them.
+	Suspension func(ctx context.Context, name string) (*api.Suspension, error)
 	// Retryable reports whether an error of Locker or Publisher is transient. Any other error ends
 	// the candidate.
 	Retryable func(error) bool

@@ -54,10 +54,15 @@ func (r *Redis) Inspect(ctx context.Context, name string) (api.Lock, error) {
 	return lockinfo.APILock(info), err
 }
 
+// Suspension returns the suspension of the election name, or nil.
+func (r *Redis) Suspension(ctx context.Context, name string) (*api.Suspension, error) {
+	return lockinfo.ReadSuspension(ctx, r.client, name)
+}
+
 // Publish publishes text as an entry on the shared lock name, until the returned Lock is released.
 // slots is the lock's maximum number of holders, or 0 for no limit.
 func (r *Redis) Publish(ctx context.Context, name, node, text string, slots int) (Lock, error) {
-	opts := slices.Concat(withNode(r.opts, node), lockinfo.SharingOptions(slots, true), []lockclient.Option{lockclient.WithCommand(text)})
+	opts := slices.Concat(withNode(r.opts, node), lockinfo.SharingOptions(slots, true), []lockclient.Option{lockclient.WithCommand(text), lockclient.WithRole(lockclient.RoleRecord)})
 	if r.entryTTL.Load() == 0 {
 		// The TTL of the locks is unknown, so acquire the lock once with that TTL and read its
 		// deadline.

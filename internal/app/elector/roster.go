@@ -26,6 +26,12 @@ const (
 	rosterIntervalPerCandidate = 20 * time.Millisecond
 )
 
+// ShardsOnRoster returns the number of shards on which the candidates of roster agree. It is 0 for a single leader, and
+// without candidates.
+func ShardsOnRoster(roster api.Lock) int {
+	return min(max(roster.Slots-rosterSlots, 0), api.MaxShards)
+}
+
 // startEntryWriters starts the goroutines that keep this candidate's roster entry and priority request
 // in Redis and the goroutine that reads the roster.
 func (c *Candidate) startEntryWriters() {

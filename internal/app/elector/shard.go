@@ -32,15 +32,15 @@ func (c *Candidate) acquire(i int) {
 	c.shards[i].cancel = cancel
 	c.goroutines.Go(func() {
 		defer cancel(nil)
-		lock, err := c.cfg.Locker.Acquire(ctx, c.lockName(i), c.node())
+		lock, err := c.acquireUnlessSuspended(ctx, i)
 		cancelled := ctx.Err() != nil
 		c.enqueue(func(now time.Time) {
 			switch {
 			case err == nil:
 				c.onGranted(i, lock)
-			case cancelled:
+			case cancelled, errors.Is(err, errSuspended):
 				c.machine.OnNotGranted(now, i, "")
-			case c.cfg.Retryable(err):
+			case c.cfg.Retryable(err), errors.Is(err, context.DeadlineExceeded):
 				c.machine.OnNotGranted(now, i, c.cfg.DescribeError(err))
 			default:
 				c.machine.OnNotGranted(now, i, "")

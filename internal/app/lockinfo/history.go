@@ -17,30 +17,34 @@ func ReadHistory(ctx context.Context, c *lockclient.Client, q api.HistoryQuery) 
 	out := api.History{Runs: make([]api.Run, len(runs)), More: more}
 	seen := map[string]bool{}
 	for i, r := range runs {
-		run := api.Run{Name: r.Name, Node: r.Node, Fence: r.Fence, Started: r.Started, Outcome: api.RunOutcome(r.Outcome), Reason: r.Reason}
-		run.ForcedStop = api.ForcedStop(r.ForcedStop)
-		run.ExpectMS = r.Expect.Milliseconds()
-		if r.KeptExpect == lockclient.ExpectNever {
-			run.ExpectMS = r.KeptExpect.Milliseconds()
-		}
-		run.Maintenance = r.Maintenance
-		run.ForgottenAs = string(r.ForgottenAs)
+		out.Runs[i] = APIRun(r)
 		if !seen[r.Name] && !r.Maintenance {
 			seen[r.Name] = true
 			if due, _ := schedule.Due(r); !due.IsZero() {
-				run.NextDue = &due
-				run.TimeZone = due.Location().String()
+				out.Runs[i].NextDue = &due
+				out.Runs[i].TimeZone = due.Location().String()
 			}
 		}
-		if !r.Ended.IsZero() {
-			run.Ended = new(r.Ended)
-		}
-		if r.Outcome == lockclient.RunExited {
-			run.ExitCode = new(r.ExitCode)
-		}
-		out.Runs[i] = run
 	}
 	return out, err
+}
+
+// APIRun converts a run, without the time at which the next one is due.
+func APIRun(r lockclient.Run) api.Run {
+	run := api.Run{
+		Name: r.Name, Node: r.Node, Fence: r.Fence, Started: r.Started, Outcome: api.RunOutcome(r.Outcome), Reason: r.Reason,
+		ForcedStop: api.ForcedStop(r.ForcedStop), ExpectMS: r.Expect.Milliseconds(), Maintenance: r.Maintenance, ForgottenAs: string(r.ForgottenAs),
+	}
+	if r.KeptExpect == lockclient.ExpectNever {
+		run.ExpectMS = r.KeptExpect.Milliseconds()
+	}
+	if !r.Ended.IsZero() {
+		run.Ended = new(r.Ended)
+	}
+	if r.Outcome == lockclient.RunExited {
+		run.ExitCode = new(r.ExitCode)
+	}
+	return run
 }
 
 // RunReport converts an API report to a lockclient.RunReport. name and fence identify the grant under

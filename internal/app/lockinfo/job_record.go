@@ -39,7 +39,12 @@ func ReadJob(ctx context.Context, c *lockclient.Client, name string) (api.JobSta
 	if json.Unmarshal([]byte(text), &record) == nil {
 		state.Record = &record
 	}
-	return state, nil
+	suspension, now, err := lockclient.Private(private.LockOptions{}).Suspension(ctx, c, name)
+	if suspension.Stamp != 0 {
+		state.Suspension = new(APISuspension(suspension))
+		state.IsSuspended = suspension.InForce(now)
+	}
+	return state, err
 }
 
 // WriteJob replaces the record of the job name. If that is refused, the error is an *api.Problem.
@@ -53,9 +58,14 @@ func WriteJob(ctx context.Context, c *lockclient.Client, name string, u api.JobU
 	for _, run := range u.Record.Taken {
 		lifetime = max(lifetime, jobRecordLifetime+time.Until(run.Next))
 	}
-	err = lockclient.Private(private.LockOptions{}).WriteJob(ctx, c, name, u.Fence, string(text), lifetime)
+	return WriteRecord(ctx, c, name, u.Fence, string(text), lifetime)
+}
+
+// WriteRecord replaces the text that is stored beside the lock name. If fence is out of date, the error is an *api.Problem.
+func WriteRecord(ctx context.Context, c *lockclient.Client, name string, fence uint64, text string, lifetime time.Duration) error {
+	err := lockclient.Private(private.LockOptions{}).WriteJob(ctx, c, name, fence, text, lifetime)
 	if errors.Is(err, lockclient.ErrNotHeld) {
-		return api.KindLockLost.Problem(fmt.Sprintf("the fence %d no longer holds the lock %q", u.Fence, name), "acquire the lock again")
+		return api.KindLockLost.Problem(fmt.Sprintf("the fence %d no longer holds the lock %q", fence, name), "acquire the lock again")
 	}
 	return err
 }

@@ -2,6 +2,7 @@ package schedule
 
 import (
 	"encoding/json"
+	"strings"
 	"time"
 
 	"github.com/peerhq/peer/lockclient"
@@ -81,4 +82,25 @@ func Due(last lockclient.Run) (due, overdue time.Time) {
 		return time.Time{}, time.Time{}
 	}
 	return due, due.Add(lateness)
+}
+
+// Stated returns the value of --expect that is in force after last, without its zone, or "" if there is none.
+func Stated(last lockclient.Run) string {
+	var record stored
+	_ = json.Unmarshal([]byte(last.Schedule), &record) // a program's run has only a duration
+	switch {
+	case last.KeptExpect == lockclient.ExpectNever:
+		return "never"
+	case last.KeptExpect == 0:
+		return ""
+	case record.Cron != "":
+		return record.Cron
+	}
+	text := last.KeptExpect.String()
+	for _, zero := range []string{"m0s", "h0m"} {
+		if strings.HasSuffix(text, zero) {
+			text = text[:len(text)-2]
+		}
+	}
+	return text
 }

@@ -47,6 +47,7 @@ const (
 	SocketClosed       = "socket_closed"       // A directory keeps an access group's members from the unix socket.
 	Stalled            = "stalled"             // The agent recently got no CPU time for a second or more.
 	UDPBlocked         = "udp_blocked"         // Other members respond only over TCP, which gossip now uses instead.
+	Unwatched          = "unwatched"           // Redis has lost the runs of jobs or elections, which have not run since.
 )
 
 // Findings of peer doctor

@@ -3,7 +3,7 @@
 
 const { events, util } = require("./builtins.js");
 const { isCausedBy, LockLost, typeOf, warn } = require("./errors.js");
-const { withLock } = require("./lock.js");
+const { Suspended, withLock } = require("./lock.js");
 const { MAX_TIMER, now, sleep } = require("./waiting.js");
 
 const RETRY_PAUSE = 500;
@@ -29,7 +29,7 @@ async function lead(waiter, work) {
       return;
     } catch (error) {
       if (!signal?.aborted) await sleep(campaign.pauseAfter(error), { signal });
-      else if (!isCausedBy(error, signal.reason)) warn(`the leader of "${name}" failed while stopping`, util.inspect(error));
+      else if (!isCausedBy(error, signal.reason) && !(error instanceof Suspended)) warn(`the leader of "${name}" failed while stopping`, util.inspect(error));
     } finally {
       clearInterval(keepAlive);
     }
@@ -79,6 +79,11 @@ class Campaign {
    */
   pauseAfter(error) {
     if (this.#leadingSince === undefined) return this.#pauseAfterRequest(error);
+    if (error instanceof Suspended) {
+      this.#leadingSince = undefined;
+      warn(`the election "${this.#name}" is suspended`, "this process leads again after `peer resume`");
+      return 0;
+    }
     if (now() - this.#leadingSince > MAX_BACKOFF) this.#backoff = FIRST_BACKOFF;
     this.#leadingSince = undefined;
     const pause = this.#backoff;

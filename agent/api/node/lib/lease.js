@@ -27,6 +27,7 @@ class Lease {
   stop = new AbortController();
   /** @type {LockLost | undefined} */
   loss;
+  suspended = false; // its leader has been told to stop, and keeps the lock meanwhile
   /** @type {AbortSignal | undefined} */
   #signal;
   #transport;
@@ -211,7 +212,12 @@ class Lease {
   /** @param {CallOptions} options @param {boolean} [wait] @returns {Promise<number>} the new deadline */
   async #renew(options, wait) {
     const response = await this.#call("renew", options, wait);
-    return deadlineOf(resultOf(response), response.sent);
+    const renewal = resultOf(response);
+    if (renewal.suspended && !this.stop.signal.aborted) {
+      this.suspended = true;
+      this.abort(`the election "${this.name}" is suspended`);
+    }
+    return deadlineOf(renewal, response.sent);
   }
 
   /** @param {string} action @param {CallOptions} options @param {boolean} [wait] @returns {Promise<Response>} */

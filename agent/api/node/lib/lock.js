@@ -8,6 +8,9 @@ const { isCausedBy } = require("./errors.js");
 const { refuseGenerator } = require("./options.js");
 const { onAbort } = require("./waiting.js");
 
+/** Tells lead that its work has stopped for `peer suspend`. Other locks are never suspended. */
+class Suspended extends Error {}
+
 /**
  * A success does not abort the lock's signal, because the caller may still be reading a response that uses it.
  * @template T
@@ -25,12 +28,14 @@ async function withLock(waiter, work, onReturn) {
     onReturn?.(lease);
   } catch (error) {
     lease.abort(`the function that held lock "${lease.name}" failed`, { cause: error });
+    if (lease.suspended && isCausedBy(error, lease.stop.signal.reason)) throw new Suspended();
     throw isCausedBy(error, lease.loss) ? lease.loss : error;
   } finally {
     unlisten();
     await lease.release();
   }
   if (lease.loss) throw lease.loss;
+  if (lease.suspended) throw new Suspended();
   return result;
 }
 
@@ -74,4 +79,4 @@ function viewOf(lease) {
   });
 }
 
-module.exports = { acquire, withLock };
+module.exports = { acquire, Suspended, withLock };

@@ -178,7 +178,8 @@ class Agent:
         loss, an exception or an outage, `lead` logs the cause and waits for the lock again. It returns
         after `stop`, or when `work` returns without having lost the lock, which gives up the leadership.
         However `work` ends, `lock.lost` is set before the lock is released. With `at_most`, the lock is
-        lost if `work` runs for that long without calling `lock.extend()`.
+        lost if `work` runs for that long without calling `lock.extend()`. `peer suspend` also sets
+        `lock.lost`, and `lead` then waits until the name is resumed.
         """
         if inspect.iscoroutinefunction(work):
             raise TypeError("work is an async function: use AsyncAgent.lead")
@@ -195,7 +196,7 @@ class Agent:
             except FAILURES as error:
                 if stop.is_set() and isinstance(error, Stopped | LockLost):
                     return
-                pause = campaign.pause_after(error)
+                pause = campaign.pause_after(error, lock._suspended)
             else:
                 if inspect.iscoroutine(result):
                     raise TypeError("work returned a coroutine: use AsyncAgent.lead")

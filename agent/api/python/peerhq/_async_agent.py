@@ -160,7 +160,8 @@ class AsyncAgent:
         and waits for the lock again. It returns when `work` returns without having lost the lock, which
         gives up the leadership. To stop it, cancel its task. However `work` ends, `lock.lost` is set
         before the lock is released. With `at_most`, the lock is lost if `work` runs for that long without
-        calling `lock.extend()`.
+        calling `lock.extend()`. `peer suspend` also cancels `work`, and `lead` then waits until the name
+        is resumed.
         """
         refuse_generator(work)
         # A subclass may override lock without accepting at_most.
@@ -184,7 +185,8 @@ class AsyncAgent:
 
         while True:
             # In a task of its own, work cannot swallow the cancellation that stops lead.
-            task = start_task(term(self.lock(name, ttl=ttl, **limit)))
+            lock = self.lock(name, ttl=ttl, **limit)
+            task = start_task(term(lock))
             try:
                 await asyncio.wait([task])
             except asyncio.CancelledError:
@@ -196,7 +198,7 @@ class AsyncAgent:
             try:
                 return task.result()
             except FAILURES as error:
-                pause = campaign.pause_after(error)
+                pause = campaign.pause_after(error, isinstance(lock, AsyncLock) and lock._suspended)
             await asyncio.sleep(pause)
 
 

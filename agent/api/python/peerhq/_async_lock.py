@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import sys
+from collections.abc import Callable
 from typing import Any
 
 from ._errors import log
@@ -33,6 +34,7 @@ class AsyncLock:
         self._lease: Lease | None = None
         self._renewal: Renewal | None = None
         self._block: _Block | None = None
+        self._suspended = False
 
     @property
     def held(self) -> bool:
@@ -83,7 +85,7 @@ class AsyncLock:
         lease = await self._release()
         interrupted = cancelled_by_loss and kind is asyncio.CancelledError
         reports_loss = kind is None or interrupted
-        if lease and lease.lost and reports_loss:
+        if lease and (lease.lost or self._suspended) and reports_loss:
             raise lease.loss() from error
 
     async def _release(self) -> Lease | None:
@@ -105,18 +107,23 @@ class AsyncLock:
         return lease
 
     async def _renew(self, lease: Lease, holder: asyncio.AbstractEventLoop) -> None:
-        await lease.keep(self._abandoned)
+        await lease.keep(lambda: _call_in(holder, self._suspend), self._abandoned)
         if not lease.lost:
             return
         if self._abandoned():
             log.warning("stopped renewing lock %r, because its event loop was closed inside the block", self.name)
-        with contextlib.suppress(RuntimeError):  # the holder's loop is closed
-            holder.call_soon_threadsafe(self._report_loss)
+        _call_in(holder, self._report_loss)
         lease.warn_if_exceeded()
 
     def _abandoned(self) -> bool:
         """Reports whether the block can never continue. After a plain `acquire`, another loop may release."""
         return self._block is not None and self._block.loop.is_closed()
+
+    def _suspend(self) -> None:
+        """Stops a leader as a loss would, but only once, and not if its work has already ended."""
+        if self.held:
+            self._suspended = True
+            self._report_loss()
 
     def _report_loss(self) -> None:
         if not self._lease:
@@ -124,6 +131,11 @@ class AsyncLock:
         self.lost.set()
         if self._block:
             self._block.cancel()
+
+
+def _call_in(loop: asyncio.AbstractEventLoop, callback: Callable[[], None]) -> None:
+    with contextlib.suppress(RuntimeError):  # the loop is closed
+        loop.call_soon_threadsafe(callback)
 
 
 class _Block:

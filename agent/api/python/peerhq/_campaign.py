@@ -36,10 +36,14 @@ class Campaign:
         self._leading_since = now()
         self._logged = ""
 
-    def pause_after(self, error: BaseException) -> float:
+    def pause_after(self, error: BaseException, suspended: bool) -> float:
         """Logs a failure, and returns the pause before the next attempt. Raises it if the arguments are wrong."""
         if self._leading_since is None:
             return self._pause_after_request(error)
+        if suspended and isinstance(error, LockLost | asyncio.CancelledError):
+            self._leading_since = None
+            log.warning("the election %r is suspended; waiting until it is resumed", self._name)
+            return 0
         if now() - self._leading_since > MAX_BACKOFF:
             self._backoff = FIRST_BACKOFF
         self._leading_since = None

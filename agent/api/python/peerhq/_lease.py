@@ -100,8 +100,11 @@ class Lease:
         if not self.held:
             raise self.loss()
 
-    async def keep(self, abandoned: Callable[[], bool] = lambda: False) -> None:
-        """Renews the lease until it is lost or released. Once it is `abandoned`, it counts as lost."""
+    async def keep(self, on_suspended: Callable[[], None], abandoned: Callable[[], bool] = lambda: False) -> None:
+        """Renews the lease until it is lost or released. Once it is `abandoned`, it counts as lost.
+
+        A leader that is suspended keeps its lease while it stops.
+        """
         when_due = True  # the agent responds when the renewal is due, or at once when the lock is lost
         while self.held and not abandoned():
             sent = now()
@@ -109,6 +112,8 @@ class Lease:
                 renewal = await self._call("renew", self._deadline, wait=when_due)
                 if self.held:  # a late response revives nothing
                     self._set_deadline(sent, renewal)
+                if renewal.get("suspended"):
+                    on_suspended()
                 when_due = True
             except Stopped:
                 break

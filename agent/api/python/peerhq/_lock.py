@@ -29,6 +29,7 @@ class Lock:
         self.name = waiter.name
         self.lost = LostEvent()
         self._resigned = False
+        self._suspended = False
         self._waiter = waiter
         self._use = SingleUse()
         self._lease: Lease | None = None
@@ -97,6 +98,12 @@ class Lock:
         self._resigned = not self.lost.is_set()
         self.lost.set()
 
+    def _suspend(self) -> None:
+        """Tells a leader to stop, unless its work has already ended."""
+        if not self._resigned:
+            self._suspended = True
+            self.lost.set()
+
     def _schedule_renewal(self, lease: Lease) -> None:
         if not may_fork_without_hooks():
             keeper().add(self._start_renewal)
@@ -118,7 +125,7 @@ class Lock:
             self.lost.set()
 
     def _renew(self, lease: Lease) -> None:
-        run(lease.keep())
+        run(lease.keep(self._suspend))
         if lease.lost:
             self.lost.set()
         lease.warn_if_exceeded()

@@ -69,7 +69,7 @@ func Run(ctx context.Context, connector locker.Connector, spec *runner.Spec, o O
 	cfg := elector.Config{
 		Name: spec.Name, ID: elector.NewID(), Shards: o.Shards, Service: o.Service != nil, Semaphore: spec.Slots > 0,
 		Priority: o.Priority, IgnoresDrain: o.IgnoresDrain, YieldInterval: yieldInterval, Check: o.Check,
-		Locker: locks, Publisher: locks, Run: commands.run, RunWatchesLock: true,
+		Locker: locks, Publisher: locks, Suspension: locks.suspension, Run: commands.run, RunWatchesLock: true,
 		Retryable:     staysCandidate,
 		DescribeError: spec.RetryReason,
 		Notify:        notes.show,

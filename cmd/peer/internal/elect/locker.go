@@ -55,6 +55,17 @@ func (l electionLocker) Inspect(ctx context.Context, name string) (api.Lock, err
 	return lock, nil
 }
 
+// suspension is the function of elector.Config.
+func (l electionLocker) suspension(ctx context.Context, name string) (*api.Suspension, error) {
+	locks := l.lockers.Get()
+	defer locks.Unref()
+	suspension, err := locks.Suspension(ctx, name)
+	if err != nil {
+		return nil, l.handleError(err, locks)
+	}
+	return suspension, nil
+}
+
 func (l electionLocker) Publish(ctx context.Context, name, node, text string, slots int) (elector.Lock, error) {
 	locks := l.lockers.Get()
 	entry, err := locks.Publish(ctx, name, node, text, slots)

@@ -81,6 +81,9 @@ func (s *start) hasDue() bool { return !s.due.Time.IsZero() }
 
 // decide returns what s does at the time now. A skip is a success only if the work is done or under way.
 func (s *start) decide(v view, now time.Time) decision {
+	if s.isSuspended(v) {
+		return s.decideSuspended(*v.Suspension)
+	}
 	if taken := s.taken(v); taken != nil {
 		return s.decideTaken(v, *taken, now)
 	}
@@ -96,6 +99,23 @@ func (s *start) decide(v view, now time.Time) decision {
 		return decision{action: wait, pause: min(left, s.pollInterval())}
 	}
 	return decision{action: run}
+}
+
+// isSuspended reports whether the job is suspended, or was at the start's scheduled time. Such a time is not made up.
+func (s *start) isSuspended(v view) bool {
+	last := v.Suspension
+	if v.IsSuspended || last == nil || last.Until == nil {
+		return v.IsSuspended
+	}
+	return s.hasDue() && !s.due.Time.Before(last.Since) && s.due.Time.Before(*last.Until) && s.taken(v) == nil
+}
+
+// decideSuspended also ends the wait for a retry, in which case a host's own failure stands.
+func (s *start) decideSuspended(suspension api.Suspension) decision {
+	if s.hasRun {
+		return failBecause("%s is suspended", s.name)
+	}
+	return skipBecause("%s has suspended %s for this time; %s", suspension.By, s.name, s.howToRepeat())
 }
 
 // taken returns the newest attempt of the start's scheduled time, or nil.

@@ -53,6 +53,8 @@ type Locker interface {
 	ReadJob(ctx context.Context, name string) (api.JobState, error)
 	// WriteJob replaces that record. It fails with an *api.Problem of kind KindLockLost if u.Fence is out of date.
 	WriteJob(ctx context.Context, name string, u api.JobUpdate) error
+	// Suspension returns the suspension of the election name, or nil.
+	Suspension(ctx context.Context, name string) (*api.Suspension, error)
 	// RecordRun records in the history that a run begins under held, and when the next is overdue. role is as in
 	// api.RunReport.
 	RecordRun(held Hold, kind lockclient.RunKind, expect schedule.Expectation, role api.Role) *recorder.Run

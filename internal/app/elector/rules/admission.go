@@ -39,6 +39,9 @@ func (m *StateMachine) rosterText() string {
 
 // mayQueue reports whether this candidate may join the queues of the locks.
 func (m *StateMachine) mayQueue() bool {
+	if m.suspension != "" {
+		return false
+	}
 	if !m.cfg.CanPublish || !m.hasAgent() || !m.enabled(ruleShardCount) {
 		return true
 	}

@@ -33,6 +33,9 @@
 // Shard count (admission.go). No worker starts unless its candidate is on the roster. The roster
 // admits only candidates that agree on the number of shards.
 //
+// Suspension (events.go). While an operator has suspended the election, a candidate stops its workers
+// and stays out of the queues, but remains a candidate.
+//
 // Mutual exclusion depends only on the lock, not on these rules: a worker runs only between the
 // grant of its lock and the release or loss.
 package rules

@@ -11,6 +11,9 @@ import (
 // acquirePause is the maximum pause before a failed attempt to join a lock's queue is retried.
 const acquirePause = time.Second
 
+// resumeSpread is how much later than one candidate another may learn of a resume. Each looks once a second.
+const resumeSpread = time.Second
+
 // An Outcome says how a worker, the work that runs under a shard's lock, has ended.
 type Outcome int
 
@@ -82,6 +85,23 @@ func (m *StateMachine) OnRosterRefused(shards int, node string) {
 // OnRosterRead records the result of reading the roster.
 func (m *StateMachine) OnRosterRead(now time.Time, roster api.Lock) {
 	m.connectivity.observeRoster(now, roster)
+}
+
+// OnSuspension records whether the election is suspended. reason describes the suspension, or is empty if there is none.
+func (m *StateMachine) OnSuspension(now time.Time, reason string) {
+	wasSuspended := m.suspension != ""
+	m.suspension = reason
+	switch {
+	case reason != "" && !wasSuspended:
+		m.notifyf(None, "waiting, because the election is %s", reason)
+	case reason == "" && wasSuspended:
+		m.notifyf(None, "the election is resumed")
+		// The planned owner of a shard may be the last to learn of that.
+		for i := range m.shards {
+			m.shards[i].backupSince = now.Add(resumeSpread)
+			m.shards[i].unownedSince = now.Add(resumeSpread)
+		}
+	}
 }
 
 // OnGranted records that the Acquire action has obtained the lock, with the fencing token fence.

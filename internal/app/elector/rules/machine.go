@@ -66,6 +66,9 @@ type Decision struct {
 	// empty text removes the entry.
 	RosterText, RequestText string
 
+	// WatchesSuspension asks the driver to read the election's suspension regularly, and to call OnSuspension.
+	WatchesSuspension bool
+
 	WakeAt time.Time // when the next step is due without an event; zero for never
 	Done   bool      // Leave has finished: no worker runs, and no lock is held
 }
@@ -88,6 +91,7 @@ type StateMachine struct {
 	started          bool                 // Step has been called
 	hideOwnedShards  bool                 // StopAnnouncingShards has been called
 	leaving          bool                 // Leave has been called
+	suspension       string               // describes the election's suspension; empty if there is none
 
 	// These are the last messages shown to the user, kept so that none is repeated.
 	lastAcquireError, lastQueueError, lastConflictNote, lastAgentNote string
@@ -140,6 +144,7 @@ func (m *StateMachine) Step(now time.Time) Decision {
 		CandidacyWithdrawn: m.leaving && !m.anyShard(phase.needsAnnouncement),
 		RosterText:         m.rosterText(),
 		RequestText:        m.requestText(),
+		WatchesSuspension:  m.suspension != "" || m.anyShard(phase.holdsLock),
 		WakeAt:             m.wakeAt,
 		Done:               m.leaving && !m.anyShard(func(p phase) bool { return p != idle }),
 	}

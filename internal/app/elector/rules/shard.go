@@ -207,6 +207,9 @@ func (m *StateMachine) stepRunning(i int) {
 	case m.leaving:
 		m.giveUpShard(i, "this candidate is shutting down")
 		return
+	case m.suspension != "":
+		m.giveUpShard(i, m.suspension)
+		return
 	case m.admission.conflict != "" && m.enabled(ruleShardCount):
 		m.giveUpShard(i, m.admission.conflict)
 		return

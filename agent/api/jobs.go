@@ -1,0 +1,33 @@
+package api
+
+import (
+	"context"
+	"time"
+)
+
+// Jobs answers GET /v1/jobs and /v1/jobs/{name}.
+type Jobs struct {
+	AsOf time.Time `json:"as_of"` // by the Redis server's clock, like all times of a Job
+	Jobs []Job     `json:"jobs"`  // sorted by name
+}
+
+// Job is a periodic job that the agents watch.
+type Job struct {
+	Name string `json:"name"`
+	// Schedule is the value of --expect without any CRON_TZ=: a cron expression, a duration or never. It is
+	// empty if no run has stated one.
+	Schedule string     `json:"schedule"`
+	TimeZone string     `json:"time_zone"` // the zone of Schedule and NextDue, or empty
+	Problem  RunProblem `json:"problem"`   // failed, overdue, unwatched or empty
+
+	LastSuccess *time.Time  `json:"last_success"` // when the last successful run ended
+	NextDue     *time.Time  `json:"next_due"`     // null if that is unknown, or until a suspension without an end is over
+	LastRun     *Run        `json:"last_run"`     // the newest run that is over
+	Running     *Run        `json:"running"`
+	Suspension  *Suspension `json:"suspension"`
+}
+
+// Jobs returns the watched jobs. It is no error if there are none.
+func (c *Client) Jobs(ctx context.Context) (Jobs, error) {
+	return get[Jobs](ctx, c, "/v1/jobs", nil, 0)
+}

@@ -1,0 +1,28 @@
+//go:build unix
+
+package locker
+
+import (
+	"context"
+	"errors"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+)
+
+func (l redisLocker) Suspension(ctx context.Context, name string) (*api.Suspension, error) {
+	return lockinfo.ReadSuspension(ctx, l.client, name)
+}
+
+func (a agentLocker) Suspension(ctx context.Context, name string) (*api.Suspension, error) {
+	client, err := a.client()
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	suspension, err := client.Suspension(ctx, name)
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindNotFound {
+		return nil, nil // an agent of v0.18.0, which `peer suspend` names
+	}
+	return suspension, convertError(Request{}, &agentHold{client: client}, err)
+}
