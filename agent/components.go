@@ -80,7 +80,6 @@ func (a *Agent) gossipPart(r resolved) part {
 	}
 }
 
-// healthChecksPart also publishes the services, and detects outliers.
 // openAgreement must follow the start of gossip at once, which makes the data dir look used.
 func (a *Agent) openAgreement() {
 	a.monitor.agreement = doctor.OpenAgreement(doctor.AgreementConfig{
@@ -89,6 +88,7 @@ func (a *Agent) openAgreement() {
 	})
 }
 
+// healthChecksPart also publishes the services, and detects outliers.
 func (a *Agent) healthChecksPart() part {
 	m := a.membership
 	return part{
@@ -117,7 +117,10 @@ func (a *Agent) absencePart() part {
 }
 
 func (a *Agent) locksPart() part {
-	return part{start: func() error { return a.locks.start(a.logger, a.membership.feed) }, stop: a.locks.stop, kill: a.locks.abandon}
+	start := func() error {
+		return a.locks.start(a.logger, a.membership.feed, a.registry.DataDir(), a.membership.cluster.View)
+	}
+	return part{start: start, stop: a.locks.stop, kill: a.locks.abandon}
 }
 
 func (a *Agent) monitorPart() part {
@@ -158,6 +161,7 @@ func (a *Agent) serveAPI() error {
 		StoreWarnings: a.registry.StoreWarnings, OwnerlessInstances: a.registry.OwnerlessInstances, ZoneTag: a.cfg.ZoneTag, ConsulAddr: a.consulAddr,
 		Picker: picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, Feed: n.feed,
 		History: historyBackend{a.locks.leases, a.locks.expected}, Records: a.locks.leases,
+		Jobs: a.locks, Suspensions: a.locks.suspensions, Alerts: alertsBackend{a.locks.leases, a.monitor},
 		Elections: registry.Elections{
 			Registry: a.registry, Monitor: a.monitor.elections, RequireJoined: n.requireJoined, Inspect: a.locks.inspector(),
 			IsLeaving: a.lifecycle.leaveRequested.Load,

@@ -5,7 +5,8 @@ import (
 
 	"github.com/peerhq/peer/agent/internal/registry"
 	"github.com/peerhq/peer/agent/internal/text"
-	"github.com/peerhq/peer/agent/internal/userstate"
+	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/base/userstate"
 )
 
 // noDataDir is the value of data_dir that stores nothing.
@@ -46,7 +47,7 @@ func (c Config) loopbackKey(logger hclog.Logger) []byte {
 	if !c.UserDefaults || !c.wantsLoopbackKey() {
 		return nil
 	}
-	key, err := userstate.Key()
+	key, err := userstate.KeyFormat{New: cluster.NewKey, Read: cluster.ReadKeyFile}.Key()
 	if err != nil {
 		logger.Warn("failed to store this user's gossip key; no other agent can join this one",
 			"err", text.OneLine(err), "fix", "give the agents a key with --encrypt-file")

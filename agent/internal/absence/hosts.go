@@ -56,3 +56,13 @@ func NotReturned(v *cluster.View, unseen []cluster.Remembered, now time.Time) (n
 	}
 	return slices.Compact(names)
 }
+
+// Rebooting is like NotReturned, for the hosts that stopped less than ReturnLimit ago.
+func Rebooting(v *cluster.View, unseen []cluster.Remembered, now time.Time) (names []string) {
+	for _, h := range absentHosts(v, unseen, now) {
+		if h.left && h.away < ReturnLimit {
+			names = append(names, h.name)
+		}
+	}
+	return slices.Compact(names)
+}

@@ -66,11 +66,16 @@ func (c Caller) String() string {
 	if c.UID == -1 { // Windows has no user IDs
 		return "the agent's user"
 	}
+	return "user " + c.Name()
+}
+
+// Name returns the name of the caller's user, or its UID if it has none.
+func (c Caller) Name() string {
 	uid := strconv.Itoa(c.UID)
 	if u, err := user.LookupId(uid); err == nil {
-		return "user " + u.Username
+		return u.Username
 	}
-	return "user " + uid
+	return uid
 }
 
 type callerKey struct{}

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/peerhq/peer/internal/base/private"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -22,6 +24,8 @@ const (
 	// maxAge is the age up to which its problems are still reported, so that a slow Redis hides no
 	// alert. It covers a scrape interval of one minute.
 	maxAge = 90 * time.Second
+	// rememberInterval is the time between two reads of the watched names if nobody asks for the status.
+	rememberInterval = time.Minute
 )
 
 // A Reader reads snapshots on request. Concurrent requests share one read. It is safe for
@@ -30,6 +34,8 @@ type Reader struct {
 	read func(context.Context) (Snapshot, error)
 	ctx  context.Context
 	stop context.CancelFunc
+
+	remembering sync.WaitGroup
 
 	mu        sync.Mutex
 	last      Snapshot
@@ -46,8 +52,20 @@ func NewReader(read func(context.Context) (Snapshot, error)) *Reader {
 	return &Reader{read: read, ctx: ctx, stop: stop, lastAt: time.Now()}
 }
 
+// Remember reads the watched names regularly until Close, so that c notices if Redis loses them.
+func (r *Reader) Remember(c *lockclient.Client) {
+	r.remembering.Go(func() {
+		for retry.Sleep(r.ctx, rememberInterval) {
+			ctx, cancel := context.WithTimeout(r.ctx, readTimeout)
+			_, _ = lockclient.Private(private.LockOptions{}).WatchedSummaries(ctx, c)
+			cancel()
+		}
+	})
+}
+
 // Close cancels a running read and waits for it.
 func (r *Reader) Close() {
+	defer r.remembering.Wait()
 	r.mu.Lock()
 	r.stop()
 	done := r.done

@@ -12,9 +12,12 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/majority"
+	"github.com/peerhq/peer/agent/internal/suspension"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/base/hint"
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -40,7 +43,8 @@ type Snapshot struct {
 	// Unknown is set if the present state cannot be read. Nothing in Names then shows that work runs.
 	Unknown *api.Unknown
 	// Majority describes the primary. Read leaves it to the caller.
-	Majority majority.State
+	Majority    majority.State
+	Suspensions suspension.State
 
 	// overdueHolders has the process of each overdue job that is still running, by the job's name.
 	overdueHolders map[string]lockclient.Holder
@@ -57,16 +61,14 @@ func (s Snapshot) namesOnly(age time.Duration) Snapshot {
 }
 
 // Read reads a Snapshot from Redis.
-func Read(ctx context.Context, c *lockclient.Client) (Snapshot, error) {
-	summaries, err := c.RunSummaries(ctx)
+func Read(ctx context.Context, c *lockclient.Client, suspensions suspension.State) (Snapshot, error) {
+	summaries, err := lockclient.Private(private.LockOptions{}).WatchedSummaries(ctx, c)
 	if err != nil {
 		return Snapshot{}, err
 	}
-	var s Snapshot
+	s := Snapshot{At: suspensions.Now, Suspensions: suspensions}
 	for _, summary := range summaries {
-		if summary.Kind != lockclient.KindJob && summary.Kind != lockclient.KindSlots {
-			s.Names = append(s.Names, Name{Name: summary.Name, Kind: summary.Kind})
-		}
+		s.Names = append(s.Names, Name{Name: summary.Name, Kind: summary.Kind, LastSuccess: summary.LastSuccess})
 	}
 	slices.SortFunc(s.Names, func(a, b Name) int { return cmp.Compare(a.Name, b.Name) })
 	if err := s.readLocks(ctx, c); err != nil {
@@ -85,6 +87,9 @@ func Read(ctx context.Context, c *lockclient.Client) (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	if err := s.readRetries(ctx, c); err != nil {
+		return Snapshot{}, err
+	}
+	if err := s.readIgnored(ctx, c); err != nil {
 		return Snapshot{}, err
 	}
 	if err := s.readOverdueHolders(ctx, c); err != nil {
@@ -216,11 +221,15 @@ func (s Snapshot) Status(stalled []api.StalledElection) api.StatusExpected {
 		}
 	}
 	for _, n := range s.Names {
-		if problem, text := n.judge(s.At); problem != "" && !isStalled[n.Name] && !s.pauseExplains(n, problem) {
+		if problem, text := s.problemOf(n); problem != "" && !isStalled[n.Name] {
 			out.Problems = append(out.Problems, api.ExpectedName{Name: n.Name, Problem: problem, Text: text})
 		}
+		if s.isUnwatched(n) && !s.Suspensions.Excuses(n.Name) {
+			out.Unwatched = append(out.Unwatched, n.Name)
+		}
 	}
-	slices.SortFunc(out.Problems, func(a, b api.ExpectedName) int { return cmp.Compare(a.Name, b.Name) })
+	out.Problems = append(out.Problems, s.suspensionProblems()...)
+	slices.SortStableFunc(out.Problems, func(a, b api.ExpectedName) int { return cmp.Compare(a.Name, b.Name) })
 	return out
 }
 
@@ -250,6 +259,9 @@ func (s Snapshot) Warnings(status api.StatusExpected) []api.Warning {
 				hint.Command("peer job --now %s -- COMMAND", p.Name) + "; " + fix
 		case api.RunFailing:
 			fix = seeHistory + " and the candidates' logs"
+		case api.RunSuspended:
+			fix = "end the suspension with " + hint.Command("peer resume %s", p.Name) + ", or give it an end with " +
+				hint.Command("peer suspend --for 7d %s", p.Name) + "; upgrade any host that ignores it"
 		}
 		out = append(out, api.Warning{Code: warning.Expected, Text: p.Text, Fix: fix})
 	}
@@ -257,6 +269,13 @@ func (s Snapshot) Warnings(status api.StatusExpected) []api.Warning {
 		out = append(out[:maxWarnings], api.Warning{
 			Code: warning.Expected, Text: fmt.Sprintf("%d more elections or jobs have a problem", more),
 			Fix: "`peer status -o json` lists them all under \"expected\"",
+		})
+	}
+	if len(status.Unwatched) > 0 {
+		out = append(out, api.Warning{
+			Code: warning.Unwatched,
+			Text: "Redis has lost the history of " + describe.ShortList(status.Unwatched) + ", so no failed or missed run is reported until the next run",
+			Fix:  "check whether the last runs succeeded; the warning ends when each has run again, or after `peer history --forget NAME`",
 		})
 	}
 	if s.Full {

@@ -168,6 +168,30 @@ var operations = map[string]operation{
 		id: "updateJob", summary: "Replace the record that `peer job` keeps", body: api.JobUpdate{}, answer: struct{}{},
 		more: "It serves only `peer job`.", fails: lockErrorKinds(api.KindLockLost),
 	},
+	"GET /v1/jobs": {id: "listJobs", summary: "The periodic jobs that the agents watch", answer: api.Jobs{}, fails: lockErrorKinds()},
+	"GET /v1/jobs/{name}": {
+		id: "getJob", summary: "A list with only this job", answer: api.Jobs{}, fails: lockErrorKinds(api.KindNoLock),
+	},
+	"GET /v1/suspensions": {id: "listSuspensions", summary: "The suspended jobs and elections", answer: api.Suspensions{}, fails: lockErrorKinds()},
+	"GET /v1/suspensions/{name}": {
+		id: "getSuspension", summary: "A list with the suspension of this name, or an empty one", answer: api.Suspensions{}, fails: lockErrorKinds(),
+	},
+	"GET /v1/suspensions/{name}/work": {
+		id: "getWork", summary: "What runs under this name, and what would ignore its suspension", answer: api.Work{}, fails: lockErrorKinds(),
+	},
+	"PUT /v1/suspensions/{name}": {
+		id: "suspend", summary: "Suspend a job or an election on all hosts", body: api.SuspendRequest{}, answer: api.Suspension{},
+		more: "It does not wait. The work has stopped once …/work shows nothing running.", fails: lockErrorKinds(api.KindNoLock, api.KindNotPossible),
+	},
+	"DELETE /v1/suspensions/{name}": {id: "resume", summary: "End a suspension", answer: struct{}{}, fails: lockErrorKinds(api.KindNoLock)},
+	"GET /v1/alerts":                {id: "listAlerts", summary: "The current problems, read afresh", answer: api.Alerts{}},
+	"GET /v1/alerts/{name}": {
+		id: "getAlertLog", summary: "What `peer alerts` has told this recipient", answer: api.AlertLog{}, fails: lockErrorKinds(),
+	},
+	"PUT /v1/alerts/{name}": {
+		id: "updateAlertLog", summary: "Replace what `peer alerts` has told this recipient", body: api.AlertLogUpdate{}, answer: struct{}{},
+		more: "It serves only `peer alerts`.", fails: lockErrorKinds(api.KindLockLost),
+	},
 	"POST /v1/locks/{name}/release": {
 		id: "releaseLockByPost", summary: "The same as DELETE /v1/locks/{name}, for clients that send no body with DELETE",
 		body: api.LeaseRequest{}, answer: api.Released{},

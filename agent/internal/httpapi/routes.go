@@ -47,6 +47,9 @@ func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []
 		locks     = &locksAPI{locks: a.Locks, log: log}
 		history   = historyAPI{a.History}
 		records   = jobRecordsAPI{a.Records}
+		jobs      = jobsAPI{a.Jobs}
+		suspended = suspensionsAPI{a.Suspensions}
+		alerts    = alertsAPI{a.Alerts}
 		events    = eventsAPI{a.Feed, a.Host, a.Answers, access.NewPool(maxStreams), log}
 		keyring   = keyringAPI{a.Admin}
 		process   = processAPI{a.Process}
@@ -100,6 +103,16 @@ func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []
 		{"DELETE /v1/history/{name}", access.Operate, nil, history.forget},
 		{"GET /v1/jobs/{name}/record", access.Read, nil, records.get},
 		{"PUT /v1/jobs/{name}/record", access.Use, nil, records.put},
+		{"GET /v1/jobs", access.Read, nil, jobs.list},
+		{"GET /v1/jobs/{name}", access.Read, nil, jobs.list},
+		{"GET /v1/suspensions", access.Read, nil, suspended.list},
+		{"GET /v1/suspensions/{name}", access.Read, nil, suspended.list},
+		{"GET /v1/suspensions/{name}/work", access.Read, nil, suspended.work},
+		{"PUT /v1/suspensions/{name}", access.Operate, nil, suspended.suspend},
+		{"DELETE /v1/suspensions/{name}", access.Operate, nil, suspended.resume},
+		{"GET /v1/alerts", access.Read, nil, alerts.list},
+		{"GET /v1/alerts/{name}", access.Operate, nil, alerts.getLog},
+		{"PUT /v1/alerts/{name}", access.Operate, nil, alerts.putLog},
 		{eventsRoute, access.Read, []string{"since", "handle", "handler"}, events.subscribe},
 		{"POST /v1/events", access.Operate, nil, events.send},
 		{"POST /v1/events/wait", access.Operate, nil, events.sendAndWait},

@@ -15,7 +15,7 @@ import (
 // a lock.
 func (t *Table) History(ctx context.Context, q api.HistoryQuery) (api.History, error) {
 	if t == nil {
-		return api.History{}, noRedisProblem()
+		return api.History{}, NoRedisProblem()
 	}
 	history, err := lockinfo.ReadHistory(ctx, t.client, q)
 	if err != nil {
@@ -27,7 +27,7 @@ func (t *Table) History(ctx context.Context, q api.HistoryQuery) (api.History, e
 // RunSummaries returns the summary of each name in the history.
 func (t *Table) RunSummaries(ctx context.Context) ([]lockclient.RunSummary, error) {
 	if t == nil {
-		return nil, noRedisProblem()
+		return nil, NoRedisProblem()
 	}
 	summaries, err := t.client.RunSummaries(ctx)
 	if err != nil {
@@ -40,7 +40,7 @@ func (t *Table) RunSummaries(ctx context.Context) ([]lockclient.RunSummary, erro
 // restart of the agent: that would renew a lock that the client may no longer need.
 func (t *Table) RecordRun(ctx context.Context, name string, r api.RunReport) error {
 	if t == nil {
-		return noRedisProblem()
+		return NoRedisProblem()
 	}
 	if r.Outcome == api.RunLost {
 		t.recordLostRun(name, r.Lease)
@@ -114,7 +114,7 @@ func (t *Table) orphanedRuns(ctx context.Context, name string, age time.Duration
 // ForgetHistory stops expecting the election or job name.
 func (t *Table) ForgetHistory(ctx context.Context, name string) error {
 	if t == nil {
-		return noRedisProblem()
+		return NoRedisProblem()
 	}
 	if err := lockinfo.ForgetHistory(ctx, t.client, name); err != nil {
 		return lockError(name, err)

@@ -2,7 +2,6 @@ package leases
 
 import (
 	"context"
-	"errors"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/lockinfo"
@@ -11,7 +10,7 @@ import (
 // JobState returns the record of the job name, and the holder of its lock.
 func (t *Table) JobState(ctx context.Context, name string) (api.JobState, error) {
 	if t == nil {
-		return api.JobState{}, noRedisProblem()
+		return api.JobState{}, NoRedisProblem()
 	}
 	state, err := lockinfo.ReadJob(ctx, t.client, name)
 	if err != nil {
@@ -24,11 +23,10 @@ func (t *Table) JobState(ctx context.Context, name string) (api.JobState, error)
 // UpdateJob replaces the record of the job name. It needs no lease, because the agent may have restarted during the run.
 func (t *Table) UpdateJob(ctx context.Context, name string, u api.JobUpdate) error {
 	if t == nil {
-		return noRedisProblem()
+		return NoRedisProblem()
 	}
-	err := lockinfo.WriteJob(ctx, t.client, name, u)
-	if err == nil || errors.As(err, new(*api.Problem)) {
+	if err := t.authorize(ctx, name); err != nil {
 		return err
 	}
-	return lockError(name, err)
+	return Problem(name, lockinfo.WriteJob(ctx, t.client, name, u))
 }

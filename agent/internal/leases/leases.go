@@ -102,6 +102,9 @@ type liveLease struct {
 
 	cancelWait atomic.Pointer[context.CancelFunc] // cancels the latest awaitRenewal
 	claimed    atomic.Pointer[chan struct{}]      // set while the lease is on offer; claim closes it
+
+	suspended     chan struct{} // closed when its leader must stop; nil for other leases
+	toldSuspended atomic.Bool   // a response to a renewal has said so
 }
 
 // endedLease records how a lease ended. A nil err means that its client released it.
@@ -238,7 +241,13 @@ func (t *Table) acquire(ctx context.Context, name string, q lockRequest) (api.Le
 		return api.Lease{}, err
 	}
 	defer t.inFlight.Done()
-	g, err := t.waitForGrant(ctx, u, name, q, nil)
+	var g grant
+	var err error
+	if isLead(q.role, q.streamed) {
+		g, err = t.waitForLead(ctx, u, name, q)
+	} else {
+		g, err = t.waitForGrant(ctx, u, name, q, nil)
+	}
 	if err != nil {
 		return api.Lease{}, err
 	}
@@ -276,6 +285,13 @@ func (t *Table) addLease(ctx context.Context, id string, l *lockclient.Lock, u a
 // trackLease registers l as a live lease under id, and moves it to the ended leases when its lock is
 // released or lost.
 func (t *Table) trackLease(id string, l *liveLease) {
+	if isLead(lockclient.Private(private.LockOptions{}).RoleOf(l.Lock), l.streamed) && t.delayClose() {
+		l.suspended = make(chan struct{})
+		go func() {
+			defer t.inFlight.Done()
+			t.watchSuspension(l)
+		}()
+	}
 	t.mu.Lock()
 	t.live[id] = l
 	t.mu.Unlock()
@@ -411,7 +427,9 @@ func (t *Table) renewSince(ctx context.Context, name string, r api.LeaseRequest,
 		return api.Lease{}, lockError(name, err)
 	}
 	l.awaitsRenewal.Store(false)
-	return toAPILease(r.Lease, l.Lock, l.ttl, began), nil
+	lease := toAPILease(r.Lease, l.Lock, l.ttl, began)
+	lease.Suspended = l.tellSuspension()
+	return lease, nil
 }
 
 // errSlowRedis is the cause of a call that exceeded redisTimeout.

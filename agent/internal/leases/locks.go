@@ -17,7 +17,7 @@ import (
 func (t *Table) Locks(ctx context.Context, after string, limit int) (api.Locks, error) {
 	out := api.Locks{Schema: api.SchemaLocks, Locks: []api.Lock{}}
 	if t == nil {
-		return out, noRedisProblem()
+		return out, NoRedisProblem()
 	}
 	infos, next, err := t.client.Page(ctx, after, limit)
 	if err != nil {
@@ -36,7 +36,7 @@ func (t *Table) Locks(ctx context.Context, after string, limit int) (api.Locks, 
 // of kind api.KindNoLock.
 func (t *Table) Lock(ctx context.Context, name string) (api.Lock, error) {
 	if t == nil {
-		return api.Lock{}, noRedisProblem()
+		return api.Lock{}, NoRedisProblem()
 	}
 	info, err := t.client.Inspect(ctx, name)
 	if err == nil && info.Holder == nil && len(info.Waiters) == 0 {
@@ -51,7 +51,7 @@ func (t *Table) Lock(ctx context.Context, name string) (api.Lock, error) {
 // AcquireLock takes a lock for an HTTP client, which must renew the lease itself.
 func (t *Table) AcquireLock(ctx context.Context, name string, r api.LockRequest) (api.Lease, error) {
 	if t == nil {
-		return api.Lease{}, noRedisProblem()
+		return api.Lease{}, NoRedisProblem()
 	}
 	q, err := parseLockRequest(r, 0)
 	if err != nil {
@@ -69,19 +69,26 @@ func (t *Table) AcquireLock(ctx context.Context, name string, r api.LockRequest)
 
 // authorize returns a problem if the caller may not take the lock called name. Only operators
 // (privileged users of the agent) may take an election's api.RequestsLock, because holding that
-// lock asks the election's leader to step down.
+// lock asks the election's leader to step down. The holder of an api.AlertsLock could silence alerts.
 func (t *Table) authorize(ctx context.Context, name string) error {
-	if !strings.HasSuffix(name, api.RequestsLock("")) || t.userOf(ctx).IsOperator {
+	var purpose string
+	switch {
+	case strings.HasSuffix(name, api.RequestsLock("")):
+		purpose = "set a priority or ask for a handover"
+	case strings.HasSuffix(name, api.AlertsLock("")):
+		purpose = "send alerts"
+	}
+	if purpose == "" || t.userOf(ctx).IsOperator {
 		return nil
 	}
-	return api.KindNotAllowed.Problem("only operators of the agent may set a priority or ask for a handover",
+	return api.KindNotAllowed.Problem("only operators of the agent may "+purpose,
 		"connect to the agent's unix socket as an operator; or "+access.TokenFix)
 }
 
 // RenewLock extends a lease to its full TTL from now.
 func (t *Table) RenewLock(ctx context.Context, name string, r api.LeaseRequest) (api.Lease, error) {
 	if t == nil {
-		return api.Lease{}, noRedisProblem()
+		return api.Lease{}, NoRedisProblem()
 	}
 	return t.renew(ctx, name, r)
 }
@@ -89,7 +96,7 @@ func (t *Table) RenewLock(ctx context.Context, name string, r api.LeaseRequest) 
 // ReleaseLock releases a lease.
 func (t *Table) ReleaseLock(ctx context.Context, name string, r api.LeaseRequest) (api.Released, error) {
 	if t == nil {
-		return api.Released{}, noRedisProblem()
+		return api.Released{}, NoRedisProblem()
 	}
 	return t.release(ctx, name, r)
 }
@@ -98,7 +105,7 @@ func (t *Table) ReleaseLock(ctx context.Context, name string, r api.LeaseRequest
 // position changes, and when the lock is acquired, renewed or lost.
 func (t *Table) HoldLock(ctx context.Context, name string, r api.LockRequest, send func(api.HoldEvent) error) error {
 	if t == nil {
-		return noRedisProblem()
+		return NoRedisProblem()
 	}
 	q, err := parseLockRequest(r, waitForever)
 	if err != nil {
@@ -113,7 +120,7 @@ func (t *Table) HoldLock(ctx context.Context, name string, r api.LockRequest, se
 // ForceReleaseLock releases a lock regardless of its holder.
 func (t *Table) ForceReleaseLock(ctx context.Context, name string) (api.Released, error) {
 	if t == nil {
-		return api.Released{}, noRedisProblem()
+		return api.Released{}, NoRedisProblem()
 	}
 	info, err := t.client.ForceRelease(ctx, name)
 	if err != nil {

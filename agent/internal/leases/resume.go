@@ -149,8 +149,8 @@ func notResumedProblem(name string) error {
 		"stop the work that needs the lock, and acquire it again; resume a lease before its deadline, as the same user, and over the unix socket if you acquired it there")
 }
 
-// awaitRenewal blocks a long-polling renewal request until the renewal is due, l has ended,
-// or the agent stops. A later call for l ends the wait too, so that each lease has at most one waiting request.
+// awaitRenewal blocks a long-polling renewal request until the renewal is due, l has ended
+// or been suspended, or the agent stops. A later call for l ends the wait too, so that each lease has at most one waiting request.
 func (t *Table) awaitRenewal(ctx context.Context, l *liveLease) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -159,7 +159,11 @@ func (t *Table) awaitRenewal(ctx context.Context, l *liveLease) {
 	}
 	defer context.AfterFunc(t.stopped, cancel)()
 	defer context.AfterFunc(l.Context(), cancel)()
-	sleep(ctx, time.Until(l.Deadline())-private.LeftAtRenewal(l.ttl))
+	select {
+	case <-time.After(time.Until(l.Deadline()) - private.LeftAtRenewal(l.ttl)):
+	case <-l.untoldSuspension():
+	case <-ctx.Done():
+	}
 }
 
 // detach leaves the resumable lock l in Redis for the restarted agent, and returns the

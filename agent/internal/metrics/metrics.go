@@ -4,6 +4,7 @@
 package metrics
 
 import (
+	"math"
 	"runtime"
 	"time"
 
@@ -86,6 +87,8 @@ var (
 	descShardsStalled  = desc("shards_stalled", "Shards and leader elections that have had no working owner for longer than a failover takes.", "cluster")
 	descRunProblem     = desc("run_problem", "1 for each election or periodic job that has a problem, such as a failed or overdue run.",
 		"cluster", "name", "problem")
+	descSuspended = desc("suspended_until_timestamp_seconds", "Unix time at which the suspension of a job or an election ends, or +Inf if only a resume ends it.",
+		"cluster", "name", "by", "reason")
 	descOK        = desc("status_ok", "1 if this agent reports the cluster as healthy.")
 	descOwned     = desc("shards_owned", "Shards owned by candidates on this host.")
 	descConflicts = desc("shard_conflicts", "Hosts that disagree with the other candidates about the number of shards, summed over all elections.",
@@ -174,6 +177,16 @@ func (sample collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(descShardsStalled, float64(stalled), s.Cluster.Label)
 	for _, p := range s.Expected.Problems {
 		gauge(descRunProblem, 1, s.Cluster.Label, p.Name, string(p.Problem))
+	}
+	for _, suspension := range s.Suspensions {
+		until := math.Inf(1)
+		if suspension.Until != nil {
+			until = float64(suspension.Until.Unix())
+		}
+		gauge(descSuspended, until, s.Cluster.Label, suspension.Name, suspension.By, suspension.Reason)
+	}
+	for _, name := range s.Expected.Unwatched {
+		gauge(descRunProblem, 1, s.Cluster.Label, name, string(api.RunUnwatched))
 	}
 	gauge(descOK, oneIf(s.Verdict.OK))
 	gauge(descOwned, float64(owned))

@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/absence"
 	"github.com/peerhq/peer/agent/internal/catalog"
 	"github.com/peerhq/peer/agent/internal/expected"
+	"github.com/peerhq/peer/agent/internal/suspension"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 )
@@ -67,6 +68,7 @@ func Build(in Inputs) api.Status {
 	if in.Catalog != nil {
 		fillRotation(&s, in.Catalog, in.Absent)
 	}
+	excuseSuspended(&s, v, in.InRedis.Suspensions)
 	s.Expected = in.InRedis.Status(s.Elections.Stalled)
 	s.Warnings = append(warnings(in, s.Node), in.InRedis.Warnings(s.Expected)...)
 	s.Cluster.Size = s.Cluster.Alive + s.Cluster.Suspect + s.Cluster.Failed + len(s.Cluster.Unseen)
@@ -117,6 +119,27 @@ func fillRotation(s *api.Status, known *catalog.State, absent absence.Services) 
 	}
 	slices.Sort(s.Services.Drained)
 	slices.Sort(s.Services.Down)
+}
+
+// excuseSuspended lists the suspensions in s, and removes the stalls and the outages of services that they explain.
+func excuseSuspended(s *api.Status, v *cluster.View, suspensions suspension.State) {
+	s.Suspensions = suspensions.InForce()
+	if len(suspensions.Records) == 0 {
+		return
+	}
+	s.Elections.Stalled = slices.DeleteFunc(slices.Clone(s.Elections.Stalled), func(e api.StalledElection) bool { return suspensions.Excuses(e.Name) })
+	isSuspended := map[string]bool{}
+	for _, m := range v.Members {
+		for _, c := range m.Candidates {
+			isSuspended[c.Service] = isSuspended[c.Service] || suspensions.Excuses(c.Election)
+		}
+	}
+	for _, name := range s.Services.Down {
+		if isSuspended[name] {
+			s.Services.Suspended = append(s.Services.Suspended, name)
+		}
+	}
+	s.Services.Down = slices.DeleteFunc(s.Services.Down, func(name string) bool { return isSuspended[name] })
 }
 
 // Unseen converts the members that the agent remembers from an earlier run and has not seen

@@ -51,6 +51,13 @@ func headline(s api.Status, v *cluster.View, reasons []describe.Reason) string {
 	case len(drained) > 1:
 		parts = append(parts, fmt.Sprintf("%d services are draining on every host: %s", len(drained), describe.ShortList(drained)))
 	}
+	var suspended []string
+	for _, suspension := range s.Suspensions {
+		suspended = append(suspended, suspension.Name)
+	}
+	if len(suspended) > 0 {
+		parts = append(parts, describe.ShortList(suspended)+" suspended")
+	}
 	switch redis := lockinfo.RedisStateOf(s.Locks.Backend); {
 	case redis == lockinfo.RedisNone:
 		parts = append(parts, "no locks")

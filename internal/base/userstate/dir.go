@@ -1,5 +1,5 @@
 // Package userstate finds places for the files of an agent whose settings name none: a data directory
-// for each of the user's agents, and a gossip key that they all share.
+// for each of the user's agents, and a gossip key that they all share. `peer alerts` keeps its files there too.
 //
 // It uses no directory that another ordinary user controls, as HOME may be under sudo.
 package userstate
@@ -16,9 +16,14 @@ import (
 // DataDir returns the data directory of the member called name in the cluster with this label. It
 // does not create the directory.
 func DataDir(name, label string) (string, error) {
+	return Dir(url.QueryEscape(name) + "@" + url.QueryEscape(label))
+}
+
+// Dir returns the directory with this name among the user's files of peer. It does not create the directory.
+func Dir(name string) (string, error) {
 	var dirs []string
 	for _, home := range stateHomes() {
-		dirs = append(dirs, filepath.Join(home, "peer", url.QueryEscape(name)+"@"+url.QueryEscape(label)))
+		dirs = append(dirs, filepath.Join(home, "peer", name))
 	}
 	if len(dirs) == 0 {
 		return "", errors.New("this user has no home directory")

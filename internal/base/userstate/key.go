@@ -3,21 +3,26 @@ package userstate
 import (
 	"crypto/rand"
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"github.com/peerhq/peer/cluster"
 )
+
+// A KeyFormat makes the line of a key file, and reads at least one key from such a file.
+type KeyFormat struct {
+	New  func(random io.Reader) (string, error)
+	Read func(path string) ([][]byte, error)
+}
 
 // Key returns the gossip key that this user's agents share on this host, and creates it at the first
 // call. If it cannot be stored, Key returns an error together with a key that no other agent has.
-func Key() ([]byte, error) { return keyIn(keyDirs()) }
+func (f KeyFormat) Key() ([]byte, error) { return f.keyIn(keyDirs()) }
 
-func keyIn(dirs []string) ([]byte, error) {
+func (f KeyFormat) keyIn(dirs []string) ([]byte, error) {
 	errs := []error{errors.New("no private directory can hold it")}
 	for _, dir := range dirs {
-		key, err := readOrCreateKey(dir)
+		key, err := f.readOrCreateKey(dir)
 		if err == nil {
 			return key, nil
 		}
@@ -28,17 +33,17 @@ func keyIn(dirs []string) ([]byte, error) {
 	return key, errors.Join(errs...)
 }
 
-func readOrCreateKey(dir string) ([]byte, error) {
+func (f KeyFormat) readOrCreateKey(dir string) ([]byte, error) {
 	if err := makePrivateDir(dir); err != nil {
 		return nil, err
 	}
 	path := filepath.Join(dir, "loopback.key")
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
-		if err := createKey(path); err != nil {
+		if err := f.createKey(path); err != nil {
 			return nil, err
 		}
 	}
-	keys, err := cluster.ReadKeyFile(path)
+	keys, err := f.Read(path)
 	if err != nil {
 		return nil, err
 	}
@@ -46,8 +51,8 @@ func readOrCreateKey(dir string) ([]byte, error) {
 }
 
 // createKey links a complete file into place, so that agents that start together agree on one key.
-func createKey(path string) error {
-	line, err := cluster.NewKey(rand.Reader)
+func (f KeyFormat) createKey(path string) error {
+	line, err := f.New(rand.Reader)
 	if err != nil {
 		return err
 	}

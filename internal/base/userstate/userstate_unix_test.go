@@ -5,6 +5,7 @@ package userstate
 import (
 	"bytes"
 	"errors"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -43,7 +44,7 @@ func TestAnotherUsersDirectoriesAreNotUsed(t *testing.T) {
 	if got, _ := DataDir("a", "east"); strings.HasPrefix(got, foreign) {
 		t.Errorf("DataDir = %q, want a directory of this user", got)
 	}
-	if _, err := keyIn([]string{foreign}); err == nil {
+	if _, err := rawKeys.keyIn([]string{foreign}); err == nil {
 		t.Error("keyIn(another user's directory) succeeded, want an error")
 	}
 }
@@ -90,7 +91,7 @@ func TestAgentsThatStartTogetherShareOnePrivateKey(t *testing.T) {
 	keys := make([][]byte, 8)
 	var wg sync.WaitGroup
 	for i := range keys {
-		wg.Go(func() { keys[i], _ = keyIn([]string{open, private}) })
+		wg.Go(func() { keys[i], _ = rawKeys.keyIn([]string{open, private}) })
 	}
 	wg.Wait()
 	for _, key := range keys {
@@ -107,9 +108,22 @@ func TestAgentsThatStartTogetherShareOnePrivateKey(t *testing.T) {
 }
 
 func TestKeyThatCannotBeStoredIsStillSecret(t *testing.T) {
-	first, err := keyIn([]string{filepath.Join(os.DevNull, "dir")})
-	second, _ := keyIn(nil)
+	first, err := rawKeys.keyIn([]string{filepath.Join(os.DevNull, "dir")})
+	second, _ := rawKeys.keyIn(nil)
 	if err == nil || len(first) != 32 || bytes.Equal(first, second) {
 		t.Errorf("keyIn(unusable directory) returned %d bytes and the error %v, want a random key and an error", len(first), err)
 	}
+}
+
+// rawKeys stores a key as its 32 bytes.
+var rawKeys = KeyFormat{
+	New: func(random io.Reader) (string, error) {
+		key := make([]byte, 32)
+		_, err := io.ReadFull(random, key)
+		return string(key), err
+	},
+	Read: func(path string) ([][]byte, error) {
+		line, err := os.ReadFile(path)
+		return [][]byte{bytes.TrimSuffix(line, []byte("\n"))}, err
+	},
 }

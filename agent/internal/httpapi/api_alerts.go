@@ -1,0 +1,36 @@
+package httpapi
+
+import (
+	"context"
+
+	"github.com/peerhq/peer/agent/api"
+)
+
+// Alerts serves `peer alerts`.
+type Alerts interface {
+	// Alerts returns the current problems. An outage of Redis is one of them.
+	Alerts(ctx context.Context) api.Alerts
+	AlertLog(ctx context.Context, name string) (api.AlertLog, error)
+	UpdateAlertLog(ctx context.Context, name string, u api.AlertLogUpdate) error
+}
+
+// alertsAPI serves /v1/alerts.
+type alertsAPI struct{ alerts Alerts }
+
+func (a alertsAPI) list(r *request) (any, error) {
+	return withRedis(r, func(ctx context.Context) (any, error) { return a.alerts.Alerts(ctx), nil })
+}
+
+func (a alertsAPI) getLog(r *request) (any, error) {
+	return withRedis(r, func(ctx context.Context) (any, error) { return a.alerts.AlertLog(ctx, r.name()) })
+}
+
+func (a alertsAPI) putLog(r *request) (any, error) {
+	var update api.AlertLogUpdate
+	if err := r.decodeBody(&update); err != nil {
+		return nil, err
+	}
+	return withRedis(r, func(ctx context.Context) (any, error) {
+		return emptyResponse, a.alerts.UpdateAlertLog(ctx, r.name(), update)
+	})
+}

@@ -1,0 +1,73 @@
+package status
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/absence"
+	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+)
+
+// Alerts returns the problems of s, the result of Build(in), for `peer alerts`.
+func Alerts(s api.Status, in Inputs) api.Alerts {
+	out := api.Alerts{
+		Node: s.Node.Name, Problems: []api.StatusProblem{}, Unknown: []api.SubjectKind{}, Alive: []string{},
+		Rebooting: append([]string{}, absence.Rebooting(in.View, in.Stats.Unseen, in.Now)...),
+		HasRedis:  lockinfo.RedisStateOf(s.Locks.Backend) != lockinfo.RedisNone,
+	}
+	for _, m := range in.View.Members {
+		if m.Live() {
+			out.Alive = append(out.Alive, m.Name)
+		}
+	}
+	problems := s.Verdict.Problems
+	minority, isMinority := minorityProblem(out, problems)
+	if isMinority {
+		problems = append([]api.StatusProblem{minority}, problems...)
+	}
+	if isMinority || in.Catalog == nil {
+		out.Unknown = append(out.Unknown, api.SubjectMember, api.SubjectService, api.SubjectElection, api.SubjectWarning)
+	}
+	redisFails := slices.ContainsFunc(problems, func(p api.StatusProblem) bool { return p.Kind == api.SubjectRedis })
+	if redisFails || s.Expected.Unknown != nil {
+		out.Unknown = append(out.Unknown, api.SubjectJob, api.SubjectSuspension, api.SubjectElection, api.SubjectWarning)
+	}
+	slices.Sort(out.Unknown)
+	out.Unknown = slices.Compact(out.Unknown)
+	for _, p := range problems {
+		out.Problems = addProblem(out.Problems, p)
+	}
+	return out
+}
+
+// minorityProblem reports an agent that sees at most half of the members. It cannot tell whether they are down, or it is
+// cut off itself.
+func minorityProblem(a api.Alerts, problems []api.StatusProblem) (p api.StatusProblem, isMinority bool) {
+	var missing []string
+	for _, p := range problems {
+		isMissing := slices.Contains([]api.Condition{api.ConditionFailed, api.ConditionSuspect, api.ConditionUnseen}, p.Condition)
+		if isMissing && p.Subject != a.Node {
+			missing = append(missing, p.Subject)
+		}
+	}
+	p = describe.NewProblem(api.SubjectAgent, a.Node, "",
+		fmt.Sprintf("%s cannot reach %s, and so sees no more than half of the members", a.Node, describe.ShortList(missing)))
+	p.Outage = true
+	return p, len(missing) >= max(len(a.Alive), 1)
+}
+
+// addProblem merges p into an earlier problem with its key, or appends it.
+func addProblem(problems []api.StatusProblem, p api.StatusProblem) []api.StatusProblem {
+	i := slices.IndexFunc(problems, func(other api.StatusProblem) bool { return other.Key == p.Key })
+	if i < 0 {
+		return append(problems, p)
+	}
+	if !strings.Contains(problems[i].Text, p.Text) {
+		problems[i].Text += "; " + p.Text
+	}
+	problems[i].Paused = problems[i].Paused && p.Paused
+	return problems
+}

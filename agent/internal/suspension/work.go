@@ -1,0 +1,140 @@
+package suspension
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/leases"
+	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/app/elector"
+	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/private"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// A survey is what Redis and gossip show of one name.
+type survey struct {
+	name       string
+	isRecorded bool       // it has a summary, a job's record or a suspension
+	locks      []api.Lock // that of the name, and those of its shards
+	roster     api.Lock
+	members    []cluster.Member
+}
+
+// Work returns what runs under name, and what would ignore its suspension.
+func (k *Keeper) Work(ctx context.Context, name string) (api.Work, error) {
+	if k == nil {
+		return api.Work{}, leases.NoRedisProblem()
+	}
+	s, err := k.survey(ctx, name)
+	if err != nil {
+		return api.Work{}, leases.Problem(name, err)
+	}
+	return s.work(), nil
+}
+
+func (k *Keeper) survey(ctx context.Context, name string) (survey, error) {
+	c := k.cfg.Locks
+	s := survey{name: name, members: k.cfg.View().Members}
+	job, err := lockinfo.ReadJob(ctx, c, name)
+	if err != nil {
+		return s, err
+	}
+	summaries, err := lockclient.Private(private.LockOptions{}).WatchedSummaries(ctx, c)
+	if err != nil {
+		return s, err
+	}
+	s.isRecorded = job.Record != nil || job.Suspension != nil ||
+		slices.ContainsFunc(summaries, func(summary lockclient.RunSummary) bool { return summary.Name == name })
+	roster, err := c.Inspect(ctx, api.RosterLock(name))
+	if err != nil && !errors.Is(err, lockclient.ErrBadName) { // a long name has no roster
+		return s, err
+	}
+	s.roster = lockinfo.APILock(roster)
+	names := []string{name}
+	for i := range s.shards() {
+		names = append(names, elector.LockName(name, api.MaxShards, i))
+	}
+	infos, err := lockclient.Private(private.LockOptions{}).InspectAll(ctx, c, names)
+	for _, info := range infos {
+		s.locks = append(s.locks, lockinfo.APILock(info))
+	}
+	return s, err
+}
+
+func (s survey) shards() int {
+	shards := elector.ShardsOnRoster(s.roster)
+	for _, m := range s.members {
+		for _, c := range m.Candidates {
+			if c.Election == s.name {
+				shards = max(shards, c.Shards)
+			}
+		}
+	}
+	return shards
+}
+
+// obeys reports whether a process that asks for a lock in this role reads the suspension.
+func obeys(role api.Role) bool {
+	return slices.Contains([]api.Role{api.RoleJob, api.RoleLeader, api.RoleShard, api.RoleFixedLeader}, role)
+}
+
+func (s survey) work() api.Work {
+	w := api.Work{Known: s.isRecorded || len(s.roster.Holds()) > 0, Running: []api.LockHolder{}, Obstacles: []string{}}
+	// Processes from v0.18.0, and those that use its agent, state no role.
+	examine := func(node string, pid int, role api.Role) {
+		w.Known = w.Known || obeys(role)
+		if role == "" {
+			w.Obstacles = append(w.Obstacles,
+				fmt.Sprintf("process %d on %s uses the lock without a role, like peer v0.18.0: upgrade and restart it, or wait until it has finished", pid, node))
+		}
+	}
+	for _, entry := range s.roster.Holds() {
+		examine(entry.Node, entry.PID, entry.Role)
+	}
+	for _, lock := range s.locks {
+		for _, waiter := range lock.Waiters {
+			examine(waiter.Node, waiter.PID, waiter.Role)
+		}
+		for _, hold := range lock.Holds() {
+			if hold.Released {
+				continue
+			}
+			examine(hold.Node, hold.PID, hold.Role)
+			isListed := slices.ContainsFunc(w.Running, func(h api.LockHolder) bool { return h.Node == hold.Node && h.PID == hold.PID })
+			if obeys(hold.Role) && !isListed {
+				w.Running = append(w.Running, hold.LockHolder)
+			}
+		}
+	}
+	for _, m := range s.members {
+		s.examineMember(m, &w)
+	}
+	slices.Sort(w.Obstacles)
+	w.Obstacles = slices.Compact(w.Obstacles)
+	return w
+}
+
+func (s survey) examineMember(m cluster.Member, w *api.Work) {
+	if !m.Live() {
+		return
+	}
+	if strings.HasPrefix(strings.TrimPrefix(m.Version, "v"), "0.18.") {
+		w.Obstacles = append(w.Obstacles, fmt.Sprintf("the agent of %s runs %s, which ignores suspensions: upgrade it", m.Name, m.Version))
+	}
+	for _, c := range m.Candidates {
+		if c.Election != s.name {
+			continue
+		}
+		w.Known = true
+		lacksRedis := c.State != nil && c.State.Ineligible == string(api.IneligibleNoRedis)
+		if !lacksRedis && !slices.ContainsFunc(s.roster.Holds(), func(h api.LockHold) bool { return h.Node == m.Name }) {
+			w.Obstacles = append(w.Obstacles,
+				fmt.Sprintf("the candidate on %s is not listed in this Redis: unless it has only just started, it keeps its locks elsewhere", m.Name))
+		}
+	}
+}
