@@ -25,8 +25,8 @@ func commandHint(word string) string {
 		return didYouMean("members")
 	case "leader", "leaders", "elections", "owner", "owners":
 		return didYouMean("shards")
-	case "jobs":
-		return "`peer history` lists the runs of jobs, and `peer job` runs one"
+	case "pause", "disable":
+		return "`peer suspend` stops a job or an election on all hosts"
 	case "joi", "jon": // as close to "job"
 		return didYouMean("join")
 	case "catalog":
@@ -57,7 +57,7 @@ func commandHint(word string) string {
 }
 
 // listingCommands has the command that lists what another command starts.
-var listingCommands = map[string]string{"job": "history", "lock": "locks", "elect": "shards"}
+var listingCommands = map[string]string{"job": "jobs", "lock": "locks", "elect": "shards"}
 
 // listHint returns an error for a command line such as `peer job list`, and otherwise nil. A lock that
 // is really called "list" is followed by a COMMAND.

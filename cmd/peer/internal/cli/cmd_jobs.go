@@ -1,0 +1,153 @@
+package cli
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/app/describe"
+)
+
+func jobsCommand() *cmdline.Command {
+	return &cmdline.Command{
+		Name:     "jobs",
+		Synopsis: "[-o FORMAT] [--addr ADDR] [NAME]",
+		Summary:  "list the scheduled jobs, with their last success and next time",
+		Description: `
+Lists the jobs of all hosts. A job appears with its first run under ` + "`peer job`" + `. Its state is
+ok, or one or more of:
+
+  failed      its last run that has ended did not succeed
+  overdue     it did not start when it was due
+  running     it holds its lock, on the host shown
+  suspended   it does not start until it is resumed
+  unwatched   Redis has lost its runs, and it has not run since
+
+The next time is in the job's own time zone. -o wide adds the zone's name, the reason for the end
+of the last run, and the suspension. The exit status is 0 even if a job has failed, and 2 if NAME
+is not a job.
+
+With -o json it prints the body of GET /v1/jobs (or /v1/jobs/NAME).`,
+		Examples: `
+			# did last night's jobs run?
+			peer jobs
+			# when did the backup last succeed?
+			peer jobs -o 'template={{.last_success}}' backup`,
+		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused, exit.Config},
+		Group:     groupLock,
+		Page:      "runs",
+		Flags:     clientFlags(outputFlag()),
+		Args:      []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeJobs}},
+		Run:       listAction(runJobs),
+	}
+}
+
+func runJobs(inv *invocation) error {
+	f, err := inv.outputFormat()
+	if err != nil {
+		return err
+	}
+	path := "/v1/jobs"
+	if len(inv.Args) > 0 {
+		if inv.Args[0] == "" {
+			return exit.Usagef("NAME is empty: leave it out to list all jobs")
+		}
+		path += "/" + api.PathSegment(inv.Args[0])
+	}
+	var jobs api.Jobs
+	body, err := inv.request(http.MethodGet, path, nil, nil, &jobs)
+	if err != nil {
+		return needsNewAgent(inv, err)
+	}
+	var names []string
+	for _, job := range jobs.Jobs {
+		names = append(names, job.Name)
+	}
+	err = inv.Print(f, output.Document{Body: body, ItemsKey: "jobs", Names: names, FillTable: func(t *output.Table, wide bool) { drawJobs(t, jobs, wide) }})
+	if len(names) == 0 && (f.Kind == "table" || f.Kind == "wide") {
+		inv.Note("no job is known; each appears with its first run under `peer job`")
+	}
+	return err
+}
+
+func drawJobs(t *output.Table, jobs api.Jobs, wide bool) {
+	header := []string{"NAME", "SCHEDULE", "STATE", "LAST SUCCESS", "LAST RUN", "NEXT DUE", "ZONE", "DETAILS"}
+	columns := len(header)
+	if !wide {
+		columns -= 2
+	}
+	t.SetHeader(header[:columns]...)
+	ago := func(at time.Time) string { return output.FormatDuration(max(jobs.AsOf.Sub(at), 0)) + " ago" }
+	for _, job := range jobs.Jobs {
+		var success, next string
+		if job.LastSuccess != nil {
+			success = ago(*job.LastSuccess)
+		}
+		if job.NextDue != nil {
+			next = describe.DueTime(*job.NextDue, jobs.AsOf)
+		}
+		state, style := jobState(job)
+		row := []string{job.Name, job.Schedule, state, success, describeLastRun(job.LastRun, ago), next, job.TimeZone, jobDetails(job)}
+		for i := range row {
+			row[i] = cmp.Or(row[i], "-")
+		}
+		t.Add(style, row[:columns]...)
+	}
+}
+
+func jobState(job api.Job) (state, style string) {
+	var parts []string
+	style = output.Plain
+	if job.Problem != "" {
+		parts = append(parts, string(job.Problem))
+	}
+	if job.Running != nil {
+		parts = append(parts, "running on "+job.Running.Node)
+	}
+	if job.Suspension != nil {
+		parts = append(parts, "suspended")
+	}
+	switch {
+	case job.Problem == api.RunFailed, job.Problem == api.RunOverdue:
+		style = output.Bad
+	case job.Problem != "", job.Suspension != nil:
+		style = output.Warn
+	}
+	return cmp.Or(strings.Join(parts, ", "), "ok"), style
+}
+
+func describeLastRun(run *api.Run, ago func(time.Time) string) string {
+	switch {
+	case run == nil:
+		return ""
+	case run.Ended == nil:
+		return fmt.Sprintf("%s on %s, began %s", run.Outcome, run.Node, ago(run.Started))
+	case run.ExitCode != nil:
+		return fmt.Sprintf("exited %d on %s, %s", *run.ExitCode, run.Node, ago(*run.Ended))
+	}
+	return fmt.Sprintf("%s on %s, %s", run.Outcome, run.Node, ago(*run.Ended))
+}
+
+func jobDetails(job api.Job) string {
+	switch {
+	case job.Suspension != nil:
+		return describe.Suspension(*job.Suspension, time.Now())
+	case job.LastRun != nil:
+		return describe.WithForcedStop(job.LastRun.Reason, job.LastRun.ForcedStop)
+	}
+	return ""
+}
+
+func completeJobs(call *cmdline.Call) []cmdline.Candidate {
+	return agentCandidates(call, (*api.Client).Jobs,
+		func(jobs api.Jobs) []api.Job { return jobs.Jobs },
+		func(job api.Job) cmdline.Candidate {
+			return cmdline.Candidate{Word: job.Name, Description: job.Schedule}
+		})
+}
