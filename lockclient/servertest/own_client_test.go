@@ -7,6 +7,7 @@ import (
 	"log"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -86,6 +87,37 @@ func withOwnClient(t *testing.T, w locktest.Env) func(*lockclient.Config) {
 		cfg.URL = ""
 		cfg.Dial = nil
 	}
+}
+
+// A slowTracer counts the scripts that carry a job's context, and delays the first of them.
+type slowTracer struct {
+	tracer
+	delay   time.Duration
+	scripts atomic.Int32
+}
+
+func (h *slowTracer) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		err := next(ctx, cmd)
+		isTraced := ctx.Value(jobKey{}) != nil && err == nil && strings.HasPrefix(cmd.Name(), "eval")
+		if isTraced && h.scripts.Add(1) == 1 {
+			time.Sleep(h.delay)
+		}
+		return err
+	}
+}
+
+// The client's first ping is queued behind an acquisition. The release must not share a pipeline with it.
+func TestLoneCallerKeepsItsContextBesideAPing(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		hook := &slowTracer{delay: 500 * time.Millisecond}
+		c := w.Client("a", withOwnClient(t, w), func(cfg *lockclient.Config) { cfg.Redis.(*redis.Client).AddHook(hook) })
+		ctx := context.WithValue(t.Context(), jobKey{}, "job 7")
+		err := c.Do(ctx, "reports", func(context.Context, *lockclient.Lock) error { return nil })
+		if got := hook.scripts.Load(); err != nil || got != 2 {
+			t.Errorf("Do = %v, and %d scripts carried its context; want nil and 2", err, got)
+		}
+	})
 }
 
 // ForceRelease is never retried, even by the caller's own Redis client, because a retry would evict

@@ -412,7 +412,9 @@ func (s *Server) finishBatch(bt *batch, errs []error) *batch {
 	} else {
 		s.queues[l] = append(s.queues[l], later...)
 	}
-	isShared := len(bt.calls)+len(later) > 1
+	// A later call may only be a ping. A batch with it would hide a lone caller's context from the hooks of a user-supplied client.
+	mayJoinLater := len(later) > 0 && s.b.cfg.Redis == nil
+	isShared := len(bt.calls) > 1 || mayJoinLater
 	if l == ordinaryLane && isShared {
 		s.gather()
 	}
