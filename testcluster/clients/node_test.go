@@ -83,7 +83,7 @@ func TestNodeBatchKeepsItsLocks(t *testing.T) {
 func TestNodeThreadRenewsInSpiteOfTrouble(t *testing.T) {
 	inNodeProject(t, func(h *host) {
 		var programs []*process
-		for _, trouble := range []string{"removed-directory", "failed-thread", "address-limit"} {
+		for _, trouble := range []string{"removed-directory", "failed-thread", "address-limit", "tight-address-limit"} {
 			programs = append(programs, h.start(h.env, "env", "--chdir", h.dir, "node", "thread.mjs", trouble))
 		}
 		for _, p := range programs {

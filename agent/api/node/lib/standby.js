@@ -4,13 +4,16 @@
 // synchronous code can read it. lease.js decides what that means. A process has one such thread.
 "use strict";
 
-const { threads } = require("./builtins.js");
+const { fs, threads } = require("./builtins.js");
 const { warn } = require("./errors.js");
 const { ENDED, EXPIRES_AT, SOURCE, STOP_AT } = require("./standby-thread.js");
 const { now } = require("./waiting.js");
 
 const RESTART_PAUSE = 1000; // a start that keeps failing would otherwise keep a core busy
 const CODE_RANGE_MB = 8; // V8 reserves hundreds by default, and aborts the process if `ulimit -v` forbids that
+// V8 also aborts the process if a thread's other reservations fail. On Node 26 they take up to 531 MB of address
+// space, and each thread that calls malloc meanwhile may reserve another 64 MB.
+const THREAD_SPACE_MB = 768;
 
 /**
  * @typedef {object} Task
@@ -111,6 +114,9 @@ function ensureThread() {
 
 /** @returns {import("node:worker_threads").Worker} */
 function startThread() {
+  if (freeAddressSpaceMB() < THREAD_SPACE_MB) {
+    throw new Error(`the limit on address space leaves less than the ${THREAD_SPACE_MB} MB that a thread needs; raise \`ulimit -v\` or LimitAS`);
+  }
   // The application's options could preload its own modules, or turn SOURCE into an ES module.
   const env = { ...process.env, NODE_OPTIONS: "" };
   const worker = new threads.Worker(SOURCE, { eval: true, execArgv: [], env, resourceLimits: { codeRangeSizeMb: CODE_RANGE_MB } });
@@ -119,6 +125,17 @@ function startThread() {
   });
   worker.unref();
   return worker;
+}
+
+/** @returns {number} how much `ulimit -v` leaves to this process, or Infinity if there is no limit or it is unknown */
+function freeAddressSpaceMB() {
+  try {
+    const limit = /^Max address space +(\d+)/m.exec(fs.readFileSync("/proc/self/limits", "utf8"));
+    const usedKB = limit && /^VmSize:\s*(\d+)/m.exec(fs.readFileSync("/proc/self/status", "utf8"));
+    return limit && usedKB ? (Number(limit[1]) / 1024 - Number(usedKB[1])) / 1024 : Infinity;
+  } catch {
+    return Infinity; // only Linux has these files
+  }
 }
 
 /**

@@ -1,6 +1,7 @@
 // Blocks the event loop for longer than a lock's ttl, after the trouble that the argument names. The
 // process fails if the lock is lost.
 
+import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import fs from "node:fs";
@@ -37,11 +38,28 @@ const troubles = {
 
   // The limit leaves room for a thread, but not for V8's default code range.
   async "address-limit"() {
-    const usedKB = Number(/VmSize:\s*(\d+)/.exec(fs.readFileSync("/proc/self/status", "utf8"))?.[1]);
-    execFileSync("prlimit", [`--pid=${process.pid}`, `--as=${(usedKB + 200_000) * 1024}`]);
+    leaveAddressSpace(900_000);
     return new Agent();
   },
+
+  // A thread would abort the process. The event loop renews the lock instead, until the limit is raised.
+  async "tight-address-limit"() {
+    leaveAddressSpace(200_000);
+    const agent = new Agent();
+    const warned = once(process, "warning");
+    await agent.lock("tight", { ttl: 3000 }, () => sleep(1500));
+    const [warning] = await warned;
+    assert.match(warning.message, /ulimit -v/);
+    leaveAddressSpace(900_000);
+    return agent;
+  },
 };
+
+/** @param {number} kb */
+function leaveAddressSpace(kb) {
+  const usedKB = Number(/VmSize:\s*(\d+)/.exec(fs.readFileSync("/proc/self/status", "utf8"))?.[1]);
+  execFileSync("prlimit", [`--pid=${process.pid}`, `--as=${(usedKB + kb) * 1024}:`]);
+}
 
 const agent = await troubles[process.argv[2]]();
 await agent.lock(process.argv[2], { ttl: 3000 }, () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 4000));
