@@ -6,6 +6,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/doctor"
+	"github.com/peerhq/peer/agent/internal/gossipfault"
 	"github.com/peerhq/peer/agent/internal/status"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/base/warning"
@@ -49,7 +50,7 @@ func (ms *membership) needsAloneAfter(v *cluster.View, cs cluster.Stats) bool {
 	if ms.cfg.AloneAfter > 0 || status.CheckJoined(v, cs, false).Status != api.CheckFail {
 		return false
 	}
-	responded := slices.ContainsFunc(cs.Seeds, func(s cluster.SeedStat) bool { return !s.LastOK.IsZero() || doctor.IsGossipMismatch(s.Err) })
+	responded := slices.ContainsFunc(cs.Seeds, func(s cluster.SeedStat) bool { return !s.LastOK.IsZero() || gossipfault.IsGossipMismatch(s.Err) })
 	refused := slices.ContainsFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == warning.GossipMismatch })
 	return !responded && !refused && v.Count(cluster.Alive) <= 1
 }

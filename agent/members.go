@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/agent/internal/doctor"
+	"github.com/peerhq/peer/agent/internal/gossipfault"
 	"github.com/peerhq/peer/agent/internal/registry"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/agent/internal/status"
@@ -118,7 +118,7 @@ func (ms *membership) Join(ctx context.Context, addrs []string) api.JoinResult {
 	out := api.JoinResult{Joined: []string{}, Errors: []api.JoinError{}}
 	for _, o := range ms.cluster.Join(ctx, addrs) {
 		if o.Err != nil {
-			out.Errors = append(out.Errors, api.JoinError{Addr: o.Addr, Error: doctor.FormatJoinError(o.Addr, o.Err)})
+			out.Errors = append(out.Errors, api.JoinError{Addr: o.Addr, Error: gossipfault.FormatJoinError(o.Addr, o.Err)})
 		} else {
 			out.Joined = append(out.Joined, o.Addr)
 		}

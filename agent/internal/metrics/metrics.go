@@ -15,7 +15,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/catalog"
 	"github.com/peerhq/peer/agent/internal/dns"
-	"github.com/peerhq/peer/agent/internal/doctor"
+	"github.com/peerhq/peer/agent/internal/gossipfault"
 	"github.com/peerhq/peer/agent/internal/status"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/lockinfo"
@@ -238,7 +238,7 @@ func subjectsWith(s api.Status, condition api.Condition) (subjects []string) {
 // still suspect, because an alert subtracts the result from the number of failed members.
 func countFailedReclaimed(v *cluster.View) int {
 	n := 0
-	for _, m := range doctor.Reclaimed(v, time.Now()) {
+	for _, m := range gossipfault.Reclaimed(v, time.Now()) {
 		if m.State == cluster.Failed {
 			n++
 		}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/agent/internal/doctor"
+	"github.com/peerhq/peer/agent/internal/gossipfault"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/describe"
@@ -56,7 +56,7 @@ func CheckJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 	for _, s := range cs.Seeds {
 		switch {
 		case s.Err != nil:
-			failures = append(failures, s.Addr+": "+doctor.FormatJoinErrorBrief(s.Addr, s.Err))
+			failures = append(failures, s.Addr+": "+gossipfault.FormatJoinErrorBrief(s.Addr, s.Err))
 		case !s.LastOK.IsZero():
 			answered = true
 		}
@@ -65,7 +65,7 @@ func CheckJoined(v *cluster.View, cs cluster.Stats, aloneAllowed bool) api.Check
 	// This warning means that another member refuses this one because their gossip settings
 	// differ.
 	mismatch := slices.IndexFunc(cs.Warnings, func(w cluster.Warning) bool { return w.Code == warning.GossipMismatch })
-	refused := slices.ContainsFunc(cs.Seeds, func(s cluster.SeedStat) bool { return doctor.IsGossipMismatch(s.Err) })
+	refused := slices.ContainsFunc(cs.Seeds, func(s cluster.SeedStat) bool { return gossipfault.IsGossipMismatch(s.Err) })
 	switch n := len(cs.Seeds); {
 	case cs.Joined:
 		c.Status = api.CheckPass

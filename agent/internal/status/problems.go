@@ -7,8 +7,8 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/absence"
-	"github.com/peerhq/peer/agent/internal/doctor"
 	"github.com/peerhq/peer/agent/internal/election"
+	"github.com/peerhq/peer/agent/internal/gossipfault"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/describe"
@@ -55,7 +55,7 @@ func outages(s api.Status, in Inputs) []api.StatusProblem {
 
 // memberProblems returns the members that are unhealthy, out of rotation or unseen, with this one first.
 func memberProblems(s api.Status, in Inputs) (out []api.StatusProblem) {
-	reclaimed := doctor.Reclaimed(in.View, in.Now)
+	reclaimed := gossipfault.Reclaimed(in.View, in.Now)
 	for _, m := range in.View.Members {
 		condition, text := memberCondition(m, in.Now)
 		_, isReclaimed := reclaimed[m.Instance]
