@@ -26,6 +26,25 @@ func ExampleClient_Do() {
 	// <nil>
 }
 
+// One process leads at a time, and the others wait to take over.
+func ExampleClient_Lead() {
+	client, stop := newClient()
+	defer stop()
+	ctx, shutDown := context.WithCancel(context.Background())
+	defer shutDown()
+
+	err := client.Lead(ctx, "scheduler", api.LockOptions{}, func(ctx context.Context, _ uint64) error {
+		fmt.Println("leading")
+		shutDown()
+		<-ctx.Done() // the leadership is lost, or the program is stopping
+		return ctx.Err()
+	})
+	fmt.Println(err)
+	// Output:
+	// leading
+	// <nil>
+}
+
 // If one batch hangs for a minute, the lock is lost, and another process can take over.
 func ExampleExtend() {
 	client, stop := newClient()
