@@ -127,6 +127,9 @@ func (r trioReplay) run(call trioCall) string {
 		r.eval(r.keys.Heartbeat(notify, []string{request.ID}, func(int) bool { return false }, ""))
 		yes = r.do("EXISTS", r.keys.Lock+":q") == int64(0)
 	case scriptAcquire:
+		if r.limit != script.Exclusive && call.hold.holder == call.client { // a refusal removes only a shared hold that the request names
+			request.HandedOver = request.Value(uint64(call.hold.fence), 1)
+		}
 		answer, err := script.DecodeAnswer(r.eval(request.AcquireAgain(0, notify, 0)))
 		switch {
 		case errors.As(err, new(*script.YoungTermError)):

@@ -148,8 +148,10 @@ func (c trioCall) run(next int8, flaw trioFlaw) trioResult {
 		r.termAge = max(c.termAge, 0)
 	case mayAcquire && c.termAge < pause && c.termAge == noRecord:
 		r.answer = answerUnrecorded
+		r.hold = trioHold{} // a refused request gives up its own hold
 	case mayAcquire && c.termAge < pause:
 		r.answer = answerPaused
+		r.hold = trioHold{}
 	case free && c.script != scriptRenew: // a hand-over does not look at the term
 		r.answer = answerYes
 		r.hold = trioHold{c.client, trioTTL, next}
