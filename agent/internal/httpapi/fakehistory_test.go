@@ -21,3 +21,12 @@ func (fakeHistory) ForgetHistory(context.Context, string) error { return nil }
 func (fakeHistory) RecordedElections(context.Context) (web.ElectionIndex, error) { return nil, nil }
 
 func (fakeHistory) ExpectedElections() web.ElectionIndex { return nil }
+
+// fakeRecords has no record of any job, and accepts every update.
+type fakeRecords struct{}
+
+func (fakeRecords) JobState(context.Context, string) (api.JobState, error) {
+	return api.JobState{}, nil
+}
+
+func (fakeRecords) UpdateJob(context.Context, string, api.JobUpdate) error { return nil }
