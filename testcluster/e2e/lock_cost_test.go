@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
@@ -91,7 +90,8 @@ func TestClientDisconnectIsNotCountedAsAServerError(t *testing.T) {
 	})
 }
 
-func TestDoReturnsARedisErrorIfRedisHangsDuringRelease(t *testing.T) {
+// After an error, the caller would repeat work that is done.
+func TestDoSucceedsIfRedisHangsDuringRelease(t *testing.T) {
 	testcluster.Virtual(t, func(w *World) {
 		redis := w.StartRedis()
 		c := w.Start(testcluster.Spec{Name: "a", Redis: true}).Client()
@@ -99,8 +99,8 @@ func TestDoReturnsARedisErrorIfRedisHangsDuringRelease(t *testing.T) {
 			redis.Stall()
 			return nil
 		})
-		if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindRedis {
-			w.Errorf("Do = %v, want an error about Redis", err)
+		if err != nil {
+			w.Errorf("Do = %v, want nil", err)
 		}
 	})
 }
