@@ -58,7 +58,7 @@ func TestSkipSucceedsOnlyIfTheWorkIsDoneOrUnderWay(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
 	const script = `trap 'exit 0' TERM; echo ran; echo $$ >"$0"; until test -e "$0.end"; do sleep 0.02; done; exit $1`
-	for mode, flag := range map[string]string{"schedule": dailyAt(5 * time.Hour), "at-least": "--at-least=1h"} {
+	for mode, flag := range map[string]string{"schedule": dailyAt(0), "at-least": "--at-least=1h"} {
 		for _, throughAgents := range []bool{false, true} {
 			t.Run(fmt.Sprint(mode, ", agents ", throughAgents), func(t *testing.T) {
 				t.Parallel()
@@ -69,8 +69,8 @@ func TestSkipSucceedsOnlyIfTheWorkIsDoneOrUnderWay(t *testing.T) {
 					reason string
 				}{
 					"succeeds":   {status: "0"},
-					"fails":      {status: "3", reason: "on a has failed or was cut off"},
-					"is-stopped": {status: "0", signal: syscall.SIGTERM, reason: "on a has failed or was cut off"},
+					"fails":      {status: "3", reason: "on a ended with status 3"},
+					"is-stopped": {status: "0", signal: syscall.SIGTERM, reason: "on a was cut off (peer got SIGTERM"},
 					"is-killed":  {status: "0", signal: syscall.SIGKILL, reason: "on a has failed or was cut off"},
 				} {
 					started := newLineLog(t).path
@@ -79,7 +79,8 @@ func TestSkipSucceedsOnlyIfTheWorkIsDoneOrUnderWay(t *testing.T) {
 					}
 					first := job("a").start()
 					awaitNumber(t, started)
-					expectSkip(t, name+": another host during the run", job("b", "its own argument"), "")
+					expectSkip(t, name+": another host during the run", job("b"), "")
+					expectSkip(t, name+": another job on another host", job("b", "other"), "another command on a")
 					expectSkip(t, name+": the same job during the run", job("a"), "")
 					expectSkip(t, name+": another job during the run", job("a", "other"), "another command on this host")
 					if tt.signal != 0 {
@@ -99,6 +100,17 @@ func TestSkipSucceedsOnlyIfTheWorkIsDoneOrUnderWay(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A second start on the same host comes from a time that --expect does not list. Elsewhere, a timer may be catching up.
+func TestLateStartFailsOnlyOnTheHostThatHasRunTheTime(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	onHost := jobHosts(t, false)
+	args := []string{dailyAt(5 * time.Hour), "nightly", "--", "echo", "ran"}
+	wantExit(t, "the first start", onHost("a", args...).start(), 0, "ran\n")
+	expectSkip(t, "the same host", onHost("a", args...), "* * *' in the time zone UTC")
+	expectSkip(t, "another host", onHost("b", args...), "")
 }
 
 func TestScheduledRunHoldsUpNeitherTheNextTimeNorARunByHand(t *testing.T) {

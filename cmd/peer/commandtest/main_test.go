@@ -195,6 +195,7 @@ func cmdDev(ts *testscript.TestScript, _ bool, args []string) {
 	ts.Check(err)
 	ts.Defer(func() { _ = d.Stop(context.Background()) })
 	ts.Setenv("PEER_HTTP_ADDR", d.Agents[0].HTTPAddr())
+	ts.Setenv("HTTP2", d.Agents[n-1].HTTPAddr())
 	ts.Setenv("GOSSIP2", d.Agents[n-1].GossipAddr())
 	if !d.WaitConverged(20 * time.Second) {
 		ts.Fatalf("the cluster did not converge within 20s")

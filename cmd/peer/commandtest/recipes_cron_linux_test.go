@@ -1,6 +1,7 @@
 package commandtest
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -38,7 +39,7 @@ func TestCrontabRunsShellSyntaxOnOneHost(t *testing.T) {
 		}
 		for host, want := range []int{wantCode, skipCode, skipCode} {
 			cmd := exec.Command("sh", "-c", strings.Replace(line, "dump", command, 1))
-			cmd.Env = env
+			cmd.Env = append(slices.Clip(env), fmt.Sprint("PEER_NAME=host-", host))
 			cmd.Dir = dir
 			out, _ := cmd.CombinedOutput()
 			if got := cmd.ProcessState.ExitCode(); got != want || (len(out) > 0) != (want == exit.Timeout) {

@@ -260,7 +260,7 @@ func (s *site) compare(want truth) {
 	for name, view := range map[string]string{"status": status, "doctor": doctor, "page": page} {
 		s.says(name, view, ", but [a-z0-9 ]+ needs? attention", ok && !allWell)
 	}
-	s.says("status", status, "export is overdue.*was due.*\n.*--expect never", want.overdue)
+	s.says("status", status, "export is overdue.*was due.*\n.*--forget export` clears the old deadline", want.overdue)
 	for name, view := range map[string]string{"status": status, "doctor": doctor, "page": page} {
 		s.says(name, view, `stop its process on p0 \(pid \d+`, want.overdue && strings.Contains(want.job, "running"))
 	}
