@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/testcluster/redishosts"
@@ -65,6 +66,9 @@ func startCluster(t *testing.T, plan Plan, r *rand.Rand) *cluster {
 	// Each host must win the polled lock once. That is left to chance, and one minute is not always enough.
 	if problem := await(3*time.Minute, time.Second, func() string { return c.idleWork(0) }); problem != "" {
 		t.Fatal("before any fault,", problem)
+	}
+	for _, h := range c.hosts {
+		c.startScheduledJobs(h, witness, plan, r)
 	}
 	return c
 }
@@ -154,6 +158,54 @@ func (c *cluster) startWork(h *host, witness string, plan Plan, r *rand.Rand) {
 	h.supervise(unit{
 		name: Node, args: []string{"node", "testdata/holder.cjs", c.dir, h.Name, fmt.Sprint(TTL.Milliseconds())}, env: []string{viaAgent},
 	}, every(time.Second))
+}
+
+// startScheduledJobs starts each job at its next turn, and records the warnings of h's agent.
+func (c *cluster) startScheduledJobs(h *host, witness string, plan Plan, r *rand.Rand) {
+	socket := "unix://" + h.Path("peer.sock")
+	for _, job := range ScheduledJobs {
+		u := unit{name: job.Name, env: []string{fmt.Sprint("WITNESS_OBEDIENT=", plan.Obedient), fmt.Sprint("WITNESS_FAILS=", job.Attempts > 1)}}
+		// The host's name is among the arguments, as it often is in a real job.
+		u.args = []string{
+			testenv.Binary(c.t), "job", "--expect=* * * * *", fmt.Sprint("--ttl=", TTL), "--connect-wait=4s", fmt.Sprint("--attempts=", job.Attempts),
+			job.Name, "--", witness, c.dir, h.Name, ScheduledTime.String(), "1",
+		}
+		if r.IntN(2) == 0 || plan.AgentOnly {
+			u.env = append(u.env, "PEER_HTTP_ADDR="+socket)
+			h.logf(h.Name, "%s goes through the agent", job.Name)
+		}
+		first := time.Now().Add(-job.Delay).Truncate(time.Minute).Add(time.Minute)
+		h.scheduleEveryMinute(u, first, job.Delay+time.Duration(slices.Index(Hosts, h.Name))*JobTime)
+	}
+	client, err := api.NewClient(socket)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.tasks.Go(func() {
+		defer client.Close()
+		for retry.Sleep(c.ctx, 2*time.Second) {
+			c.recordWarnings(client)
+		}
+	})
+}
+
+func (c *cluster) recordWarnings(agent *api.Client) {
+	ctx, cancel := context.WithTimeout(c.ctx, 5*time.Second)
+	defer cancel()
+	status, err := agent.Status(ctx)
+	if err != nil { // a fault may have stopped the agent
+		return
+	}
+	var jobs []string
+	for _, problem := range status.Expected.Problems {
+		jobs = append(jobs, problem.Name)
+	}
+	if unknown := status.Expected.Unknown; unknown != nil {
+		jobs = append(jobs, unknown.Names...)
+	}
+	for _, job := range jobs {
+		c.add(func(h *History) { h.Warnings = append(h.Warnings, Warning{c.now(), job}) })
+	}
 }
 
 // observe records a Sample every second.

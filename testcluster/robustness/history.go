@@ -11,10 +11,11 @@ import (
 // A History is what happened in one run. All times count from the start of the run. Each list is in
 // the order of its start times.
 type History struct {
-	Faults  []Fault // as they happened, on named hosts
-	Holds   []Hold
-	Runs    []Run
-	Samples []Sample
+	Faults   []Fault // as they happened, on named hosts
+	Holds    []Hold
+	Runs     []Run
+	Samples  []Sample
+	Warnings []Warning
 }
 
 // A Hold is the time in which a witness ran under a lock, by its own account.
@@ -24,6 +25,7 @@ type Hold struct {
 	Token       uint64
 	Crowded     bool // the kernel had no free slot for it, so too many witnesses were running
 	Period      int  // of a job
+	Attempt     int  // of a job, from 1
 }
 
 func (h Hold) String() string {
@@ -36,6 +38,7 @@ type Run struct {
 	Unit, Host string
 	Status     int  // -1 after a signal
 	Signalled  bool // a fault or the end of the test has stopped it
+	Period     int  // of a ScheduledJob
 }
 
 // A Sample is what the servers reported at one time, each asked on its own host.
@@ -65,7 +68,10 @@ func (v Violation) String() string {
 
 // Check returns all violations in h, the earliest first.
 func Check(h History) []Violation {
-	found := slices.Concat(checkHolders(h), checkRepeatedJobs(h), checkGaps(h), checkSkippedJobs(h), checkLeftovers(h), checkExits(h))
+	found := slices.Concat(
+		checkHolders(h), checkRepeatedJobs(h), checkGaps(h), checkSkippedJobs(h), checkLeftovers(h), checkExits(h),
+		checkRepeatedTimes(h), checkLostTimes(h),
+	)
 	slices.SortStableFunc(found, func(a, b Violation) int { return cmp.Compare(a.At, b.At) })
 	return found
 }
@@ -101,6 +107,13 @@ func (h History) primaryChanges() (changes []Sample) {
 
 func (h History) primaryChangedDuring(from, to time.Duration) bool {
 	return slices.ContainsFunc(h.primaryChanges(), func(s Sample) bool { return s.At >= from && s.At <= to })
+}
+
+// mayHaveLostKeys reports whether Redis had a failover, a restart, a flush or an eviction in an interval.
+func (h History) mayHaveLostKeys(from, to time.Duration) bool {
+	const samplingDelay = 3 * time.Second // a frozen server delays a sample by two
+	losesKeys := func(f Fault) bool { return f.Kind == Flush || f.Kind == Evict }
+	return h.primaryChangedDuring(from, to+samplingDelay) || slices.ContainsFunc(activeDuring(h.Faults, from, to), losesKeys)
 }
 
 // timelineSpan reaches back over the longest gap that checkGaps allows, and the fault before it.

@@ -32,6 +32,7 @@ type host struct {
 type unit struct {
 	name      string
 	args, env []string
+	period    int // of a ScheduledJob
 }
 
 type process struct {
@@ -60,6 +61,18 @@ func (h *host) schedule(u unit, skew time.Duration) {
 		for period := h.now()/JobPeriod + 1; retry.Sleep(h.ctx, period*JobPeriod+skew-h.now()); period++ {
 			numbered := u
 			numbered.args = append(slices.Clip(u.args), strconv.Itoa(int(period)))
+			h.tasks.Go(func() { h.run(numbered) })
+		}
+	})
+}
+
+// scheduleEveryMinute is like schedule for the minutes of the real clock, by which peer reads a cron expression.
+func (h *host) scheduleEveryMinute(u unit, first time.Time, delay time.Duration) {
+	h.tasks.Go(func() {
+		for due := first; retry.Sleep(h.ctx, time.Until(due.Add(delay))); due = due.Add(time.Minute) {
+			numbered := u
+			numbered.period = int(due.Unix() / 60)
+			numbered.args = append(slices.Clip(u.args), strconv.Itoa(numbered.period))
 			h.tasks.Go(func() { h.run(numbered) })
 		}
 	})
@@ -94,7 +107,7 @@ func (h *host) run(u unit) (started bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.processes = slices.DeleteFunc(h.processes, func(other *process) bool { return other == p })
-	run := Run{Start: start, End: h.now(), Unit: u.name, Host: h.Name, Status: cmd.ProcessState.ExitCode(), Signalled: p.signalled}
+	run := Run{Start: start, End: h.now(), Unit: u.name, Host: h.Name, Status: cmd.ProcessState.ExitCode(), Signalled: p.signalled, Period: u.period}
 	h.add(func(history *History) { history.Runs = append(history.Runs, run) })
 	h.logf(source, "[exit %d after %.1f s]", run.Status, (run.End - run.Start).Seconds())
 	return true

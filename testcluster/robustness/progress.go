@@ -177,11 +177,14 @@ func (f Fault) dropsPackets() bool {
 // checkExits finds a server, an agent or a candidate that has exited by itself, and a command with a
 // status that no fault explains.
 func checkExits(h History) (found []Violation) {
-	const unavailable, held, lost = 69, 75, 76
+	const failed, unavailable, held, lost = 1, 69, 75, 76
 	for _, run := range h.Runs {
 		var allowed []int
-		switch run.Unit {
-		case Queued, Polled, Semaphore, Private, Job:
+		job, isScheduled := scheduledJob(run.Unit)
+		switch {
+		case job.Attempts > 1:
+			allowed = []int{0, failed, unavailable, held, lost}
+		case isScheduled, slices.Contains([]string{Queued, Polled, Semaphore, Private, Job}, run.Unit):
 			allowed = []int{0, unavailable, held, lost}
 		}
 		if !run.Signalled && !slices.Contains(allowed, run.Status) {
@@ -199,6 +202,7 @@ func Summary(h History) string {
 		kinds = append(kinds, string(f.Kind))
 	}
 	slices.Sort(kinds)
-	return fmt.Sprintf("%d faults (%s), %d grants, longest gap %.1f s (%s)",
-		len(h.Faults), strings.Join(slices.Compact(kinds), " "), len(h.Holds), longest.Length().Seconds(), longest.Lock)
+	successes, retries := countScheduled(h)
+	return fmt.Sprintf("%d faults (%s), %d grants, %d scheduled successes, %d retries, longest gap %.1f s (%s)",
+		len(h.Faults), strings.Join(slices.Compact(kinds), " "), len(h.Holds), successes, retries, longest.Length().Seconds(), longest.Lock)
 }

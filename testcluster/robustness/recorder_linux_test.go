@@ -71,6 +71,7 @@ func (r *recorder) add(change func(*History)) {
 func (r *recorder) snapshot() History {
 	r.mu.Lock()
 	h := History{Faults: slices.Clone(r.history.Faults), Runs: slices.Clone(r.history.Runs), Samples: slices.Clone(r.history.Samples)}
+	h.Warnings = slices.Clone(r.history.Warnings)
 	r.mu.Unlock()
 	files, _ := filepath.Glob(filepath.Join(r.dir, "holds", "*"))
 	for _, file := range files {
@@ -79,7 +80,7 @@ func (r *recorder) snapshot() History {
 			continue
 		}
 		var hold Hold
-		_, err := fmt.Sscan(string(line), &hold.First, &hold.Last, &hold.Lock, &hold.Host, &hold.Token, &hold.Crowded, &hold.Period)
+		_, err := fmt.Sscan(string(line), &hold.First, &hold.Last, &hold.Lock, &hold.Host, &hold.Token, &hold.Crowded, &hold.Period, &hold.Attempt)
 		if err != nil {
 			r.t.Errorf("the record %s is %q: %v", file, line, err)
 		}

@@ -31,7 +31,11 @@ func (c *cluster) checkRecovery() History {
 	c.stopWork(Queued, Polled, Semaphore, Private, Python, Node)
 	need(viewBound, 3*time.Second, c.wrongView)
 	c.stopWork(Job, Leader, Shards)
+	for _, job := range ScheduledJobs {
+		c.stopWork(job.Name)
+	}
 	need(PrivateTTL+TTL, time.Second, c.heldLocks)
+	c.awaitScheduledJobs()
 	h := c.snapshot()
 	h.Samples = samples
 	return h
@@ -41,6 +45,15 @@ func (c *cluster) stopWork(units ...string) {
 	for _, h := range c.hosts {
 		for _, name := range units {
 			h.disable(name, syscall.SIGTERM)
+		}
+	}
+}
+
+// awaitScheduledJobs waits for the stopped jobs, because a process is part of the history only once it has exited.
+func (c *cluster) awaitScheduledJobs() {
+	for _, h := range c.hosts {
+		for _, job := range ScheduledJobs {
+			h.awaitExit(job.Name)
 		}
 	}
 }

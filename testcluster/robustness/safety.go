@@ -36,13 +36,10 @@ func checkHolders(h History) (found []Violation) {
 // checkRepeatedJobs finds a job that ran twice in one period. The manual allows that if the first run was
 // cut short, or if Redis has lost its at-least time in a failover, a restart, a flush or an eviction.
 func checkRepeatedJobs(h History) (found []Violation) {
-	const samplingDelay = 3 * time.Second // a frozen server delays a sample by two
 	jobs := h.holdsOf(Job)
 	for i, second := range jobs {
 		for _, first := range jobs[:i] {
-			excused := first.Last-first.First < JobTime || h.primaryChangedDuring(first.First-TTL, second.First+samplingDelay)
-			losesKeys := func(f Fault) bool { return f.Kind == Flush || f.Kind == Evict }
-			excused = excused || slices.ContainsFunc(activeDuring(h.Faults, first.First-TTL, second.First), losesKeys)
+			excused := first.Last-first.First < JobTime || h.mayHaveLostKeys(first.First-TTL, second.First)
 			if first.Period == second.Period && !excused {
 				found = append(found, Violation{second.First, "repeated job", fmt.Sprintf("%v repeats %v", second, first)})
 			}

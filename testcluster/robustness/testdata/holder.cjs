@@ -15,7 +15,7 @@ async function work(lock) {
   const record = fs.openSync(`${directory}/holds/${host}-node-${first}`, "w");
   // The clock is read before the lock is checked, so a record never outlasts the lock.
   for (let last = first; lock.held && last - first < HOLD_NS; last = process.hrtime.bigint()) {
-    fs.writeSync(record, `${first} ${String(last).padStart(20)} node ${host} ${lock.fence} false 0\n`, 0);
+    fs.writeSync(record, `${first} ${String(last).padStart(20)} node ${host} ${lock.fence} false 0 0\n`, 0);
     await sleep(100);
   }
   fs.closeSync(record);

@@ -19,7 +19,7 @@ def hold(agent: peerhq.Agent, holds: Path, host: str, ttl: float) -> None:
         with (holds / f"{host}-python-{first}").open("wb") as record:
             # The clock is read before the lock is checked, so a record never outlasts the lock.
             while lock.held and last - first < HOLD_NS:
-                line = f"{first} {last:20d} python {host} {lock.fence} false 0\n"
+                line = f"{first} {last:20d} python {host} {lock.fence} false 0 0\n"
                 os.pwrite(record.fileno(), line.encode(), 0)
                 time.sleep(0.1)
                 last = time.monotonic_ns()

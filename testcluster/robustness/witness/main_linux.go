@@ -1,12 +1,13 @@
 // Witness is the command that the robustness tests run under a lock. It does not trust peer: it takes one
 // of the lock's slots from the kernel, and keeps a file in DIR/holds with the first and the last moment at
 // which it ran. Half of all witnesses ignore SIGTERM, unless WITNESS_OBEDIENT is true. With PEER_PORT, it
-// also accepts connections.
+// also accepts connections. If WITNESS_FAILS is true, half of all first attempts of a job fail halfway.
 //
 // Usage: witness DIR HOST DURATION SLOTS PERIOD
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"log"
 	"math/rand/v2"
@@ -33,6 +34,8 @@ func main() {
 	if os.Getenv("WITNESS_OBEDIENT") != "true" && rand.IntN(2) == 0 {
 		signal.Ignore(unix.SIGTERM)
 	}
+	attempt := cmp.Or(os.Getenv("PEER_JOB_ATTEMPT"), "0")
+	fails := os.Getenv("WITNESS_FAILS") == "true" && attempt == "1" && rand.IntN(2) == 0
 	crowded := !takeSlot(filepath.Join(dir, "slots", url.PathEscape(lock)), slots)
 	record := must(os.Create(filepath.Join(dir, "holds", fmt.Sprint(host, os.Getpid(), "-", int64(first)))))
 	if port := os.Getenv("PEER_PORT"); port != "" {
@@ -40,10 +43,13 @@ func main() {
 	}
 	for {
 		last := now()
-		line := fmt.Appendf(nil, "%d %20d %s %s %s %t %s\n", first, last, lock, host, os.Getenv("PEER_LOCK_FENCE"), crowded, period)
+		line := fmt.Appendf(nil, "%d %20d %s %s %s %t %s %s\n", first, last, lock, host, os.Getenv("PEER_LOCK_FENCE"), crowded, period, attempt)
 		must(record.WriteAt(line, 0))
 		if last-first >= lasts {
 			return
+		}
+		if fails && last-first >= lasts/2 {
+			os.Exit(1)
 		}
 		time.Sleep(100 * time.Millisecond)
 	}
