@@ -247,6 +247,10 @@ func (m *trioSearch) call(s *trioState, script trioScript, client, v int8) bool 
 
 	reply := trioReply{lease: trioTTL, fence: result.hold.fence, waitsAt: v + 1}
 	switch {
+	case result.answer == answerUnrecorded, result.answer == answerPaused:
+		// The client has given up its earlier request. Nor can that request be the later one to run, on a
+		// promoted server that has the grant: the promotion closes its connection.
+		reply = trioReply{}
 	case result.answer != answerYes, script == scriptRecord:
 		reply = c.reply
 	case script == scriptHandOver && m.flaw != flawTrustedHandOver: // a hint, and a client may ask at any time
