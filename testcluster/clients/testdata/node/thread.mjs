@@ -42,15 +42,16 @@ const troubles = {
     return new Agent();
   },
 
-  // A thread would abort the process. The event loop renews the lock instead, until the limit is raised.
+  // A thread would abort the process. The client warns instead, and starts one once the limit is raised.
   async "tight-address-limit"() {
     leaveAddressSpace(200_000);
     const agent = new Agent();
     const warned = once(process, "warning");
-    await agent.lock("tight", { ttl: 3000 }, () => sleep(1500));
+    await agent.lock("tight", () => {});
     const [warning] = await warned;
     assert.match(warning.message, /ulimit -v/);
     leaveAddressSpace(900_000);
+    await sleep(1100); // the pause between two starts
     return agent;
   },
 };
