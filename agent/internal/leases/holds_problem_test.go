@@ -1,6 +1,7 @@
 package leases
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -9,25 +10,22 @@ import (
 )
 
 func TestWaitingEventHasAProblemOnlyWhileRedisIsUnavailable(t *testing.T) {
-	runRestart(t, "Redis is down at first", func(w *restartFixture) {
-		w.restart(10 * time.Second)
+	runRestart(t, "Redis restarts during the wait", func(w *restartFixture) {
+		time.AfterFunc(time.Second, func() { w.restart(25 * time.Second) })
 		var events []api.HoldEvent
 		note := func(e api.HoldEvent) error {
 			events = append(events, e)
 			return nil
 		}
-		_ = w.table.hold(w.Context(), "held", lockRequest{ttl: time.Minute, wait: 30 * time.Second}, note)
-		if len(events) < 2 {
-			w.Fatalf("events = %+v, want one for the outage and one for the queue", events)
+		err := w.table.hold(w.Context(), "held", lockRequest{ttl: time.Minute, wait: 50 * time.Second}, note)
+		i := slices.IndexFunc(events, func(e api.HoldEvent) bool { return e.Problem != nil })
+		if i < 1 || events[i].Type != api.HoldWaiting || events[i].Problem.Redis == nil {
+			w.Fatalf("hold = %v after the events %+v, want one for the queue and then one with a problem of Redis", err, events)
 		}
-		first, last := events[0], events[len(events)-1]
-		if first.Type != api.HoldWaiting || first.Problem == nil || first.Problem.Redis == nil {
-			w.Fatalf("during the outage, the event is %+v, want a waiting event with a problem of Redis", first)
-		}
-		if got := *first.Problem.Redis; got.Addr != w.redis.Addr() || got.Cause != string(lockclient.CauseRefused) {
+		if got := *events[i].Problem.Redis; got.Addr != w.redis.Addr() || got.Cause != string(lockclient.CauseRefused) {
 			w.Errorf("the problem's failure = %+v, want the address %s and the cause %q", got, w.redis.Addr(), lockclient.CauseRefused)
 		}
-		if last.Type != api.HoldWaiting || last.Position != 1 || last.Problem != nil {
+		if last := events[len(events)-1]; last.Type != api.HoldWaiting || last.Position != 1 || last.Problem != nil {
 			w.Errorf("after the outage, the event is %+v, want position 1 and no problem", last)
 		}
 	})
