@@ -56,6 +56,9 @@ func (l redisLocker) Acquire(ctx context.Context, r Request, o Observer) (Hold, 
 	})
 	onRetry := lockclient.OnRetry(func(err error) { o.Retrying(l.explain(err)) })
 	opts := append(lockinfo.SharingOptions(r.Slots, r.Shared), onWait, onRetry, lockclient.WithRole(lockclient.Role(r.Role)))
+	if r.TTL > 0 { // it may have changed since the client was started
+		opts = append(opts, lockclient.WithTTL(r.TTL))
+	}
 	if r.Node != "" {
 		opts = append(opts, lockclient.WithNode(r.Node))
 	}
