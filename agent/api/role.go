@@ -3,7 +3,7 @@ package api
 // A Role says what a hold is for. It decides whether `peer drain` waits for the hold, and whether lists show it.
 type Role string
 
-// The roles. A hold without one, or with any other, is treated as work.
+// The roles. A hold without one is treated as work. The agent refuses a request with any other.
 const (
 	RoleWork        Role = "work"         // a drain waits for the holds that it finds at first
 	RoleJob         Role = "job"          // a scheduled run; a drain also waits for one that begins later

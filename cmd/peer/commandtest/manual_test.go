@@ -37,7 +37,7 @@ func TestManualPagesAreListedAndFitATerminal(t *testing.T) {
 		if !ok || !strings.HasPrefix(page, "# ") {
 			t.Errorf("topic %s has no page with a title", name)
 		}
-		if cmdline.Find(cli.App().Commands, name) != nil && name != "redis" { // that page covers the command
+		if cmdline.Find(cli.App().Commands, name) != nil && name != "redis" && name != "alerts" { // these pages cover the command, or point to its help
 			t.Errorf("topic %s hides the help of the command with the same name", name)
 		}
 		for line := range strings.Lines(page) {

@@ -205,8 +205,9 @@ func (j *job) mayRun(ctx context.Context, own uint64) (view, error) {
 	if v.Hold != nil && v.Hold.Fence == own {
 		v.Hold = nil
 	}
-	if !j.hasRecords {
-		j.attempts = 1 // nothing could count them
+	if !j.hasRecords && j.attempts > 1 {
+		j.spec.Out.Note("--attempts has no effect: %v", locker.ErrNoJobRecords)
+		j.attempts = 1
 	}
 	j.observe(v, time.Now())
 	if d := j.decide(v, time.Now()); d.action != run {
