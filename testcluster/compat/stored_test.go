@@ -299,7 +299,9 @@ func recordRuns(t *testing.T, p peer, a *agent, env []string) {
 	hung := at(a.await(`POST /v1/locks/hung {"ttl_ms":300000}`).json, "lease")
 	a.ask(fmt.Sprintf(`POST /v1/history/hung {"lease":%q,"outcome":"yielded","stop_cause":"hung"}`, hung))
 	// In version 4 (v0.10.0), a run can have a forced stop.
-	p.run(t, append(env, "PEER_NAME=b"), "lock", "background", "--", "sh", "-c", "sleep 600 &")
+	p.run(t, append(env, "PEER_NAME=b"), "lock", "--at-most", "1s", "--stop-timeout", "1s", "killed", "--", "sh", "-c", `trap "" TERM; sleep 600`)
+	// v0.18.0 keeps the scheduled time of a job in locks of its own, which lists must leave out.
+	p.run(t, append(env, "PEER_NAME=b"), "job", "--expect", "CRON_TZ=UTC 0 3 * * *", "scheduled", "--", "true")
 	lease := at(a.await(`POST /v1/locks/mail%2F0 {"ttl_ms":300000}`).json, "lease")
 	a.await(fmt.Sprintf(`POST /v1/history/mail%%2F0 {"lease":%q,"kind":"shard","age_ms":2000,"lasted_ms":1500,"outcome":"yielded","reason":"é \"drained\""}`, lease))
 	p.spawn(t, append(env, "PEER_NAME=b"), "elect", "--ttl", "5m", "scheduler", "--", "sleep", "600")
