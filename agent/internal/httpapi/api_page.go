@@ -117,6 +117,9 @@ func (a pageAPI) view(ctx context.Context, q web.Query) web.View {
 		var history pageHistory
 		var wg sync.WaitGroup
 		wg.Go(func() { history, snap.HistoryProblem = a.runHistory(ctx, q, snap.Status.Events.Seq) })
+		if jobs, ok := a.agent.Jobs.RecentJobs(); ok {
+			snap.Jobs = jobs.Jobs
+		}
 		a.addLocks(ctx, &snap)
 		wg.Wait()
 		snap.History = history.runs

@@ -30,3 +30,10 @@ func (fakeRecords) JobState(context.Context, string) (api.JobState, error) {
 }
 
 func (fakeRecords) UpdateJob(context.Context, string, api.JobUpdate) error { return nil }
+
+// fakeJobs has no jobs.
+type fakeJobs struct{}
+
+func (fakeJobs) Jobs(context.Context) (api.Jobs, error) { return api.Jobs{Jobs: []api.Job{}}, nil }
+
+func (fakeJobs) RecentJobs() (api.Jobs, bool) { return api.Jobs{}, true }

@@ -109,7 +109,7 @@ func (d *Detail) addFact(key, value string) {
 	}
 }
 
-// narrowToSubject returns s with only the events, locks, elections and runs (recorded executions
+// narrowToSubject returns s with only the events, locks, elections, jobs and runs (recorded executions
 // under a lock) that concern the member, service, election or lock that a detail page shows. For
 // the overview it returns s unchanged.
 func narrowToSubject(s Snapshot) Snapshot {
@@ -148,6 +148,7 @@ func narrowToSubject(s Snapshot) Snapshot {
 	}
 	s.Locks.Locks = filterSlice(s.Locks.Locks, func(l api.Lock) bool { return concerns(l.Name) })
 	s.History.Runs = filterSlice(s.History.Runs, func(r api.Run) bool { return concerns(r.Name) })
+	s.Jobs = filterSlice(s.Jobs, func(j api.Job) bool { return concerns(j.Name) })
 	return s
 }
 
@@ -277,17 +278,15 @@ func (d *Detail) fillElection(s Snapshot) {
 	d.Command = sanitize(hint.Line("peer shards %s", s.Query.Name))
 	d.JSON = apiPath("/v1/shards", s.Query.Name)
 	d.Summary = "no agent announces a candidate for this election"
+	if suspension, found := suspensionOf(s.Status.Suspensions, s.Query.Name); found {
+		d.Summary = suspendedNote(suspension, s.Status.AsOf) + "; " + d.Summary
+	}
 	if state, note := newHostStates(s.Members).troubleOfRuns(s.History.Runs); state != "" {
 		d.State = state
 		d.Summary += note
 	}
 	for _, set := range s.Shards.Elections {
-		state, note := newHostStates(s.Members).troubleOfOwners(set)
-		d.State = cmp.Or(state, "alive")
-		if len(set.Unowned) > 0 || problemOf(s.Status.Expected, set.Name) != "" {
-			d.State = "failed"
-		}
-		d.Summary = electionNote(set) + note
+		d.State, d.Summary = summarizeElection(set, s.Status, newHostStates(s.Members))
 		d.addFact("announced as the service", set.Service)
 		d.addShards(s, set)
 	}
@@ -309,7 +308,7 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 	var rows []Row
 	for _, shard := range set.Shards {
 		l := locks[shard.Shard]
-		state := "failed"
+		state := unownedState(s.Status, set.Name)
 		owner := textCell("no owner")
 		since := ""
 		fence := ""

@@ -155,6 +155,7 @@ func (o ElectionIndex) ElectionOf(lock string) (name string, ok bool) {
 type timelineBuilder struct {
 	query    Query
 	now      time.Time
+	status   api.Status
 	expected api.StatusExpected
 	index    ElectionIndex
 	hosts    hostStates
@@ -163,7 +164,7 @@ type timelineBuilder struct {
 }
 
 func newTimelineBuilder(s Snapshot) timelineBuilder {
-	b := timelineBuilder{query: s.Query, now: s.Status.AsOf, expected: s.Status.Expected, terms: map[string][]api.Run{}, runs: map[string][]api.Run{}}
+	b := timelineBuilder{query: s.Query, now: s.Status.AsOf, status: s.Status, expected: s.Status.Expected, terms: map[string][]api.Run{}, runs: map[string][]api.Run{}}
 	b.index = allElections(s)
 	b.hosts = newHostStates(s.Members)
 	if redisDown(s.Status) {
@@ -209,12 +210,8 @@ func (b timelineBuilder) electionWithoutCandidates(name string) Timeline {
 		}
 	}
 	out := b.election(api.ShardSet{Name: name, Shards: make([]api.Shard, shards)})
-	out.Note = "no known candidates"
 	if isForgotten(b.terms[name]) {
-		out.Note = "forgotten"
-	}
-	if out.State != "failed" {
-		out.State = "left"
+		out.Note = "forgotten; " + out.Note
 	}
 	return b.withTroubleOfRuns(out, b.terms[name])
 }
@@ -227,17 +224,6 @@ func (b timelineBuilder) withTroubleOfRuns(t Timeline, runs []api.Run) Timeline 
 		t.Open = true
 	}
 	return t
-}
-
-// jobs returns the timelines of the names that are not elections.
-func (b timelineBuilder) jobs() TimelineList {
-	rows := slices.DeleteFunc(b.unknownRows(b.expected.Unknown, KindLock), func(t Timeline) bool {
-		return b.index[t.Key] > 0 || b.runs[t.Key] != nil
-	})
-	for name, runs := range b.runs {
-		rows = append(rows, b.job(name, runs))
-	}
-	return b.list(rows, "job")
 }
 
 // unknownRows returns a timeline without lanes for each name of u, which may be nil.
@@ -334,9 +320,10 @@ func (b timelineBuilder) election(set api.ShardSet) Timeline {
 	gaps := win.visible(ownerGaps(withoutRetainedSuccess(terms), b.now))
 	terms = win.visible(terms)
 	out := Timeline{
-		Key: set.Name, Name: sanitize(set.Name), Link: linkTo(KindElection, set.Name), State: "alive",
-		Note: electionNote(set), Axis: win.axis(), Incidents: win.incidents(terms, gaps, len(set.Shards) > 1),
+		Key: set.Name, Name: sanitize(set.Name), Link: linkTo(KindElection, set.Name),
+		Axis: win.axis(), Incidents: win.incidents(terms, gaps, len(set.Shards) > 1),
 	}
+	out.State, out.Note = summarizeElection(set, b.status, b.hosts)
 	lanes := map[string]Lane{}
 	for _, p := range terms {
 		lanes[p.Node] = hostLane(p.Node, "left", "no longer a candidate")
@@ -346,30 +333,54 @@ func (b timelineBuilder) election(set api.ShardSet) Timeline {
 		}
 	}
 	for _, c := range set.Conflicts {
-		out.State = "suspect"
+		out.State = worseState(out.State, "suspect")
 		lanes[c.Node] = hostLane(c.Node, "suspect", "disagrees: wants "+plural(max(c.Shards, 1), "shard"))
 	}
 	for _, h := range set.Hosts {
 		h.State = cmp.Or(api.State(b.hosts.trouble(h.Node)), h.State) // Redis knows no states
 		lanes[h.Node] = candidateLane(h, len(set.Shards))
 	}
-	if state, note := b.hosts.troubleOfOwners(set); state != "" {
-		out.State = state
-		out.Note += note
-	}
-	if len(set.Unowned) > 0 {
-		out.State = "failed"
-	} else if problemOf(b.expected, set.Name) != "" {
-		out.State = "failed"
-		out.Note += "; its workers are not healthy"
-	}
 	out.Lanes = win.drawLanes(lanes, terms, len(set.Shards) > 1)
 	if len(gaps) > 0 || len(set.Unowned) > 0 {
-		out.Lanes = slices.Insert(out.Lanes, 0, unownedLane(set, win.gapBars(gaps)))
+		out.Lanes = slices.Insert(out.Lanes, 0, unownedLane(set, unownedState(b.status, set.Name), win.gapBars(gaps)))
 	}
 	// The lanes show every problem of an election, also a standby that could not take over.
 	out.Open = isProblem(out.State) || slices.ContainsFunc(out.Lanes, func(l Lane) bool { return isProblem(l.State) })
 	return out
+}
+
+// summarizeElection returns the state and the note of an election, for its row and for its own page.
+func summarizeElection(set api.ShardSet, st api.Status, hosts hostStates) (state, note string) {
+	hasProblem := problemOf(st.Expected, set.Name) != ""
+	suspension, isSuspended := suspensionOf(st.Suspensions, set.Name)
+	hostState, hostNote := hosts.troubleOfOwners(set)
+	state = cmp.Or(hostState, "alive")
+	note = electionNote(set) + hostNote
+	if len(set.Hosts) == 0 && len(ownersOf(set)) == 0 {
+		state = "left"
+		note = "no known candidates"
+	}
+	switch {
+	case isSuspended:
+		state = cmp.Or(hostState, "left")
+		if hasProblem {
+			state = worseState(state, "suspect")
+		}
+		return state, suspendedNote(suspension, st.AsOf) + "; " + note
+	case len(set.Unowned) > 0, hasProblem && state == "left":
+		return "failed", note
+	case hasProblem:
+		return "failed", note + "; its workers are not healthy"
+	}
+	return state, note
+}
+
+// unownedState returns the state of a shard without an owner in the election called name.
+func unownedState(st api.Status, name string) string {
+	if _, isSuspended := suspensionOf(st.Suspensions, name); isSuspended {
+		return "left"
+	}
+	return "failed"
 }
 
 // isProblem reports whether the state of a timeline or a lane needs attention.
@@ -457,11 +468,11 @@ func candidateLane(h api.ShardHost, shards int) Lane {
 }
 
 // unownedLane returns the lane that shows when the election, or some of its shards, had no
-// owner.
-func unownedLane(set api.ShardSet, bars []Bar) Lane {
+// owner. state applies if that is so now.
+func unownedLane(set api.ShardSet, state string, bars []Bar) Lane {
 	out := Lane{Key: "gaps", Name: "no owner", State: "left", Note: "earlier", Bars: bars}
 	if len(set.Unowned) > 0 {
-		out.State = "failed"
+		out.State = state
 		out.Note = "now"
 		if len(set.Shards) > 1 {
 			out.Note = "now: " + shardList(set.Unowned)
@@ -496,51 +507,6 @@ func shardList(shards []int) string {
 	return "shards " + strings.Join(parts, ", ")
 }
 
-// job returns the timeline of one job. all must contain at least one run.
-func (b timelineBuilder) job(name string, all []api.Run) Timeline {
-	runs := toPeriods(all, false, b.now)
-	last := runs[len(runs)-1]
-	win := newWindow(runs, 1, b.query.Span, b.now)
-	out := Timeline{
-		Key: name, Name: sanitize(name), Link: linkTo(KindLock, name), State: "alive",
-		Note: b.jobNote(runs), Axis: win.axis(),
-	}
-	runs = win.visible(runs)
-	out.Incidents = win.incidents(runs, nil, false)
-	lanes := map[string]Lane{}
-	for _, p := range runs {
-		state, note := b.hosts.troubleOfRun(p.Run)
-		lanes[p.Node] = hostLane(p.Node, cmp.Or(state, runState(p.Run)), b.describeRun(p)+note)
-	}
-	out.Lanes = win.drawLanes(lanes, runs, false)
-	switch problem := problemOf(b.expected, name); {
-	case isForgotten(all):
-		out.State = "left"
-		out.Note = "forgotten; " + out.Note
-	case problem == api.RunOverdue && last.Outcome == api.RunRunning:
-		out.State = "suspect"
-		out.Note = "overdue: " + out.Note
-	case problem == api.RunFailed && last.Outcome == api.RunRunning:
-		out.State = "failed"
-		out.Note = "previous run failed; " + out.Note
-	case problem == api.RunOverdue:
-		gap := period{api.Run{Name: name, Started: last.end, Reason: "no run for " + formatDuration(b.now.Sub(last.end))}, b.now}
-		out.State = "suspect"
-		out.Lanes = slices.Insert(out.Lanes, 0, Lane{Key: "gaps", Name: "no run", State: "suspect", Note: "overdue", Bars: win.gapBars([]period{gap})})
-	case problem == "" && runFailed(last.Run) && last.ExpectMS < 0:
-		out.State = "left"
-		out.Note += "; not watched (--expect never)"
-	case problem != "", runFailed(last.Run):
-		out.State = "failed"
-	}
-	out = b.withTroubleOfRuns(out, all)
-	out.Open = isProblem(out.State) // a lane may show a failure from before the last success
-	if out.Open {
-		out.troubleAt = last.end
-	}
-	return out
-}
-
 // runState returns the state, which selects an icon, for the outcome of r.
 func runState(r api.Run) string {
 	switch {
@@ -552,36 +518,6 @@ func runState(r api.Run) string {
 		return "left"
 	}
 	return "alive"
-}
-
-func (b timelineBuilder) describeRun(p period) string {
-	if p.Outcome == api.RunRunning {
-		return "running for " + formatDuration(b.now.Sub(p.Started))
-	}
-	if p.Outcome == api.RunVanished { // the time of its end is unknown
-		return "began " + formatAgo(b.now, p.Started) + " and vanished"
-	}
-	return describeOutcome(p.Run) + ", " + formatAgo(b.now, p.end)
-}
-
-// jobNote returns a one-line summary of a job: its last run, its last success if that run
-// failed, and when the next run is due.
-func (b timelineBuilder) jobNote(runs []period) string {
-	last := runs[len(runs)-1]
-	note := describe.WithForcedStop(b.describeRun(last), last.ForcedStop)
-	if runFailed(last.Run) && len(runs) > 1 {
-		success := "no success in the last " + plural(len(runs), "run")
-		for _, p := range runs {
-			if runSucceeded(p.Run) {
-				success = "last success " + formatAgo(b.now, p.end)
-			}
-		}
-		note += "; " + success
-	}
-	if last.NextDue != nil {
-		note += "; " + describe.Due(*last.NextDue, sanitize(last.TimeZone), b.now)
-	}
-	return note
 }
 
 // visible returns the periods (runs or gaps) that overlap the time range w.

@@ -137,10 +137,10 @@ alive b (exit 0, 15 min ago) run:50+25
 `,
 		},
 		{
-			"a job that has failed",
+			"a command under a plain lock has failed",
 			api.ShardSet{},
 			[]api.Run{runBetween("backup", "b", 30, 29, api.RunExited, 2, ""), runBetween("backup", "a", 60, 54, api.RunExited, 0, "")},
-			`failed backup: exit 2, 29 min ago; last success 54 min ago; from 1 h ago
+			`failed backup: exit 2, 29 min ago; from 1 h ago
 alive a (exit 0, 54 min ago) run:0+10
 failed b (exit 2, 29 min ago) failed:50+1 cross:51+0
 11:31:00 b exit 2
@@ -167,14 +167,19 @@ alive c (leads) run:0+25 running:75+25
 			"a nightly job that is left out",
 			api.ShardSet{},
 			nightly,
-			`suspect nightly: exit 0, 1 d 23 h ago; from 8 d ago
+			`suspect nightly: overdue; exit 0 on a, 1 d 23 h ago; last success 1 d 23 h ago; from 8 d ago
 suspect no run (overdue) gap:75+24
 alive a (exit 0, 1 d 23 h ago) run:12+0 run:25+0 run:37+0 run:62+0 run:75+0
 `,
 		},
 	} {
+		var jobs []api.Job
+		if last := tt.runs[len(tt.runs)-1]; last.Name == "nightly" {
+			jobs = []api.Job{{Name: "nightly", Problem: api.RunOverdue, LastRun: &last, LastSuccess: last.Ended}}
+		}
 		v := web.NewView(web.Snapshot{
-			Status:  api.Status{AsOf: asOf, Expected: api.StatusExpected{Problems: []api.ExpectedName{{Name: "nightly", Problem: api.RunOverdue}}}},
+			Status:  api.Status{AsOf: asOf},
+			Jobs:    jobs,
 			Shards:  api.Shards{Elections: slices.DeleteFunc([]api.ShardSet{tt.set}, func(s api.ShardSet) bool { return s.Name == "" })},
 			History: api.History{Runs: tt.runs},
 		})
@@ -388,16 +393,6 @@ func TestMemberRowCollapsesManyElectedServicesIntoOneTag(t *testing.T) {
 		if got := strings.Join(tags, ", "); got != want {
 			t.Errorf("filter %q: member tags = %s, want %s", filter, got, want)
 		}
-	}
-}
-
-func TestFailedJobIsShownAsFailedWhileItRunsAgain(t *testing.T) {
-	v := web.NewView(web.Snapshot{
-		Status:  api.Status{AsOf: asOf, Expected: api.StatusExpected{Problems: []api.ExpectedName{{Name: "nightly", Problem: api.RunFailed}}}},
-		History: api.History{Runs: []api.Run{runBetween("nightly", "a", 5, 0, api.RunRunning, 0, ""), runBetween("nightly", "a", 60, 10, api.RunExited, 124, "")}},
-	})
-	if job := v.Jobs.Rows[0]; job.State != "failed" || !strings.HasPrefix(job.Note, "previous run failed; running for ") {
-		t.Errorf("the job is shown as %s (%s), want failed, with a note on both runs", job.State, job.Note)
 	}
 }
 

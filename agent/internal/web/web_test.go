@@ -30,15 +30,20 @@ func snapshot(s string) web.Snapshot {
 	advice := strings.ReplaceAll(s, "`", "'") + " `" + strings.ReplaceAll(s, "`", "'") + "`"
 	return web.Snapshot{
 		Status: api.Status{
-			AsOf:     asOf,
-			Verdict:  api.Verdict{Text: s, Problems: []api.StatusProblem{{Kind: api.SubjectMember, Subject: s, Text: s + "1", Outage: true}}},
-			Node:     api.StatusNode{Name: s, Instance: s, Addr: s, HTTPAddr: s, Version: s, Mode: "dev", State: api.Phase(s), StartedAt: ago},
-			Cluster:  api.StatusCluster{Label: s, Size: 3, Alive: 1, Encrypted: true, KeyFingerprint: s, Seeds: []api.StatusSeed{{Addr: s, LastError: s}, {Addr: s, LastOKAt: &ago}}, Unseen: []api.StatusUnseen{{Name: s, Addr: s, AbsentMS: 3000, Since: ago}}},
-			Locks:    api.StatusLocks{Backend: api.LockBackend{Kind: "redis", Addr: s, LastError: s, LatencyMS: &ms}},
-			Checks:   []api.Check{{Name: s, Status: api.CheckResult(s), Text: advice}},
-			Warnings: []api.Warning{{Code: s, Text: s, Fix: advice}},
-			Events:   api.StatusEvents{Seq: 1},
+			AsOf:        asOf,
+			Verdict:     api.Verdict{Text: s, Problems: []api.StatusProblem{{Kind: api.SubjectMember, Subject: s, Text: s + "1", Outage: true}}},
+			Node:        api.StatusNode{Name: s, Instance: s, Addr: s, HTTPAddr: s, Version: s, Mode: "dev", State: api.Phase(s), StartedAt: ago},
+			Cluster:     api.StatusCluster{Label: s, Size: 3, Alive: 1, Encrypted: true, KeyFingerprint: s, Seeds: []api.StatusSeed{{Addr: s, LastError: s}, {Addr: s, LastOKAt: &ago}}, Unseen: []api.StatusUnseen{{Name: s, Addr: s, AbsentMS: 3000, Since: ago}}},
+			Locks:       api.StatusLocks{Backend: api.LockBackend{Kind: "redis", Addr: s, LastError: s, LatencyMS: &ms}},
+			Checks:      []api.Check{{Name: s, Status: api.CheckResult(s), Text: advice}},
+			Warnings:    []api.Warning{{Code: s, Text: s, Fix: advice}},
+			Events:      api.StatusEvents{Seq: 1},
+			Suspensions: []api.Suspension{{Name: s + "-e", Reason: s, By: s}},
 		},
+		Jobs: []api.Job{{
+			Name: s + "-w", Schedule: s, TimeZone: s, Problem: api.RunProblem(s + "1"), NextDue: &ago,
+			LastRun: &api.Run{Node: s, Outcome: api.RunOutcome(s + "1")}, Suspension: &api.Suspension{Reason: s, By: s},
+		}},
 		Members: api.Members{Members: []api.Member{
 			{Name: s, Instance: s, Addr: s, State: api.State(s), Cause: api.Cause(s + "1"), Since: ago, Version: s, RTTMS: &ms, Tags: map[string]string{s: s}, Services: []api.Service{{Name: s, Health: api.ServiceHealth(s)}}},
 			{Name: s, Self: true, State: "alive"},

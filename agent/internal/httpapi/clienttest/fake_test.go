@@ -24,6 +24,7 @@ type fakeAgent struct {
 	services api.Services
 	shards   api.Shards
 	history  api.History
+	jobs     api.Jobs
 
 	historyErr error
 }
@@ -75,7 +76,7 @@ func (a *fakeAgent) setState(name, state string) {
 
 // toAgent returns an Agent with the methods that the status page calls. Any other call panics.
 func toAgent(a *fakeAgent) httpapi.Agent {
-	return httpapi.Agent{View: fakeView{agent: a}, Services: fakeServices{agent: a}, Locks: fakeLocks{agent: a}, Feed: a.feed, Elections: fakeElections{agent: a}, History: fakeHistory{agent: a}}
+	return httpapi.Agent{View: fakeView{agent: a}, Services: fakeServices{agent: a}, Locks: fakeLocks{agent: a}, Feed: a.feed, Elections: fakeElections{agent: a}, History: fakeHistory{agent: a}, Jobs: fakeJobs{a}}
 }
 
 type fakeView struct {
@@ -142,6 +143,19 @@ func (f fakeHistory) History(context.Context, api.HistoryQuery) (api.History, er
 	f.agent.mu.Lock()
 	defer f.agent.mu.Unlock()
 	return f.agent.history, f.agent.historyErr
+}
+
+type fakeJobs struct{ agent *fakeAgent }
+
+func (f fakeJobs) Jobs(context.Context) (api.Jobs, error) {
+	jobs, _ := f.RecentJobs()
+	return jobs, nil
+}
+
+func (f fakeJobs) RecentJobs() (api.Jobs, bool) {
+	f.agent.mu.Lock()
+	defer f.agent.mu.Unlock()
+	return f.agent.jobs, true
 }
 
 type fakeElections struct {

@@ -96,6 +96,25 @@ func TestStatusPageTellsTheTruth(t *testing.T) {
 		}
 	})
 
+	t.Run("suspended work is listed with its reason, and is not red", func(t *testing.T) {
+		a := newFakeAgent()
+		ctx := open(t, a, "")
+		const reason = "<b>new</b> `disks`"
+		a.change(func(a *fakeAgent) {
+			a.status.Suspensions = []api.Suspension{{Name: "backup", By: "root on a"}, {Name: "cron", By: "root on a", Reason: reason}}
+			a.jobs.Jobs = []api.Job{{Name: "backup", Suspension: &a.status.Suspensions[0]}}
+			a.shards.Elections = []api.ShardSet{{Name: "cron", Shards: []api.Shard{{}}, Unowned: []int{0}, Hosts: []api.ShardHost{{Node: "b", State: api.StateAlive}}}}
+		})
+		a.emit("updated", "suspended")
+		waitFor(t, ctx, "the reason as plain text", fmt.Sprintf(`document.querySelector("#suspensions:not([hidden])")?.innerText.includes(%q)`, reason))
+		wantTimelines(t, ctx, "left cron", "left backup")
+		for _, query := range []string{"", "?election=cron", "?lock=backup"} {
+			if eval[bool](t, open(t, a, query), `document.querySelector('main [data-state="failed"]:not([data-zero])') !== null`) {
+				t.Errorf("%q shows something as failed", query)
+			}
+		}
+	})
+
 	t.Run("a failed job comes before failed locks, and a link leads to the rest", func(t *testing.T) {
 		a := newFakeAgent()
 		for i := range 22 {
