@@ -120,8 +120,8 @@ func TestEveryRouteEnforcesItsAccessLevel(t *testing.T) {
 			defer client.CloseIdleConnections()
 			for pattern, level := range httpapi.RouteLevels() {
 				method, target, _ := strings.Cut(pattern, " ")
-				// Every route rejects this parameter, so the request has no side effects.
-				req, _ := http.NewRequest(method, "http://localhost"+variable.ReplaceAllString(target, "x")+"?nonsense=1", nil)
+				// Every route rejects this parameter, so the request has no side effects. Only the page knows its name.
+				req, _ := http.NewRequest(method, "http://localhost"+variable.ReplaceAllString(target, "x")+"?span=nonsense", nil)
 				req.Header.Set("Content-Type", "application/json")
 				if tt.shows != "" {
 					req.Header.Set("Authorization", "Bearer "+tt.shows)
