@@ -29,7 +29,7 @@ func (a jobsAPI) list(r *request) (any, error) {
 	}
 	jobs.Jobs = slices.DeleteFunc(jobs.Jobs, func(j api.Job) bool { return j.Name != r.name() })
 	if len(jobs.Jobs) == 0 {
-		return nil, api.KindNoLock.Problem(fmt.Sprintf("%q is not a watched job", r.name()), "`peer jobs` lists each job from its first run")
+		return nil, api.KindNoLock.Problem(fmt.Sprintf("%q is not a watched job", r.name()), "`peer jobs` lists each job from its first scheduled run")
 	}
 	return jobs, nil
 }

@@ -49,7 +49,7 @@ func minorityProblem(a api.Alerts, problems []api.StatusProblem) (p api.StatusPr
 	var missing []string
 	for _, p := range problems {
 		isMissing := slices.Contains([]api.Condition{api.ConditionFailed, api.ConditionSuspect, api.ConditionUnseen}, p.Condition)
-		if isMissing && p.Subject != a.Node {
+		if p.Kind == api.SubjectMember && isMissing && p.Subject != a.Node {
 			missing = append(missing, p.Subject)
 		}
 	}

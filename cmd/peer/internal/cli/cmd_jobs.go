@@ -20,8 +20,8 @@ func jobsCommand() *cmdline.Command {
 		Synopsis: "[-o FORMAT] [--addr ADDR] [NAME]",
 		Summary:  "list the scheduled jobs, with their last success and next time",
 		Description: `
-Lists the jobs of all hosts. A job appears with its first run under ` + "`peer job`" + `. Its state is
-ok, or one or more of:
+Lists the jobs of all hosts. A job appears with its first scheduled run under ` + "`peer job`" + `.
+Its state is ok, or one or more of:
 
   failed      its last run that has ended did not succeed
   overdue     it did not start when it was due
@@ -71,7 +71,7 @@ func runJobs(inv *invocation) error {
 	}
 	err = inv.Print(f, output.Document{Body: body, ItemsKey: "jobs", Names: names, FillTable: func(t *output.Table, wide bool) { drawJobs(t, jobs, wide) }})
 	if len(names) == 0 && (f.Kind == "table" || f.Kind == "wide") {
-		inv.Note("no job is known; each appears with its first run under `peer job`")
+		inv.Note("no job is known; each appears with its first scheduled run under `peer job`")
 	}
 	return err
 }
