@@ -6,7 +6,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
@@ -66,5 +68,25 @@ func TestLeadRefusesABadName(t *testing.T) {
 		for _, name := range []string{"a\nb", strings.Repeat("x", 100_000)} {
 			h.drive("lead", name).expect("error PeerError bad-request")
 		}
+	})
+}
+
+func TestLeaderStopsWhileSuspendedAndReturnsAfterTheResume(t *testing.T) {
+	inEach(t, packages, func(h *host) {
+		p := h.drive("lead", "db")
+		p.acquired()
+		operator := func(command string) {
+			h.start(h.agentEnv, testenv.Binary(h), command, "--addr=unix://"+h.path("peer.sock"), "db").expect(strings.TrimSuffix(command, "e") + "ed db")
+		}
+		operator("suspend")
+		p.expect("ended")
+		stopped := must(h.client.Acquire(h.Context(), "db", api.LockOptions{Wait: time.Minute}))
+		check(h.client.Release(h.Context(), stopped))
+		operator("resume")
+		if fence := p.acquired(); fence <= stopped.Fence {
+			h.Errorf("the leader has started with the fence %d while it was suspended, want one above %d", fence, stopped.Fence)
+		}
+		p.input.Close()
+		p.expect("ended", "released")
 	})
 }

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
@@ -16,11 +15,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/manual"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/internal/testkit/testenv"
-	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // monitoringBlock returns the first fenced block of the monitoring page that contains word. values
@@ -169,90 +166,6 @@ func TestExamplePrometheusScrapesARegisteredAgentOnce(t *testing.T) {
 	webSeries := fmt.Sprintf("peer  127.0.0.1:%d 1", web.port)
 	awaitSeries(t, prometheus, `up{service="web"} and count_over_time(up[1m]) > 2`, webSeries)
 	awaitSeries(t, prometheus, "up", webSeries, "peer-agent peer "+a.api+" 1")
-}
-
-// cronMail runs the page's crontab line as cron does, and returns the output that cron would mail.
-// Each directory of the crontab's PATH is moved below root.
-func cronMail(t *testing.T, root, agentAddr string) string {
-	t.Helper()
-	crontab := regexp.MustCompile(`(?m)^PATH=(.*)\n(?:\S+ ){5}(.*)$`).FindStringSubmatch(monitoringBlock(t, "MAILTO="))
-	if crontab == nil || strings.Contains(crontab[2], "%") {
-		t.Fatalf("the crontab has %q, want a PATH and then a command without %%", crontab)
-	}
-	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", crontab[2])
-	cmd.Env = []string{"PATH=" + root + strings.ReplaceAll(crontab[1], ":", ":"+root), "PEER_CONFIG=" + os.DevNull, "PEER_HTTP_ADDR=" + agentAddr}
-	out, _ := cmd.CombinedOutput() // cron ignores the exit status
-	return string(out)
-}
-
-func TestMonitoringCrontabLineMailsOnlyAboutProblems(t *testing.T) {
-	slow.Full(t)
-	t.Parallel()
-	type host struct {
-		*monitoredHost
-		redis *testredis.Server
-		root  string
-	}
-	runJob := func(t *testing.T, h host, expect, command string) {
-		peerLock(t, h.redis, "--expect", expect, "nightly", "--", command).run()
-	}
-	for _, tt := range []struct {
-		name  string
-		fault func(*testing.T, host)
-		want  string
-	}{
-		{"job failed", func(t *testing.T, h host) { runJob(t, h, "26h", "false") }, "the job nightly has failed"},
-		{"job failed and runs again", func(t *testing.T, h host) {
-			runJob(t, h, "26h", "false")
-			peerLock(t, h.redis, "--expect", "26h", "nightly", "--", "sleep", "600").start()
-			testenv.Eventually(t, "the agent sees the second run", func() bool {
-				_, status, _ := runInProcess(t, nil, "status", "--addr", h.api)
-				return strings.Contains(status, "running again")
-			})
-		}, "the job nightly has failed: it is running again"},
-		{"job missed", func(t *testing.T, h host) { runJob(t, h, "1s", "true") }, "the job nightly is overdue"},
-		{"agent down", func(_ *testing.T, h host) { _ = h.Process.Kill(); h.code() }, "connection refused"},
-		{"agent hung", func(_ *testing.T, h host) { _ = h.Process.Signal(syscall.SIGSTOP) }, "timed out"},
-		{"Redis down", func(_ *testing.T, h host) { h.redis.Kill() }, "cannot check its jobs"},
-		{"Redis hung", func(_ *testing.T, h host) { h.redis.Pause() }, "cannot check its jobs"},
-		{"no Redis configured", func(t *testing.T, h host) { *h.monitoredHost = *startMonitoredHost(t, "b", "") }, "cannot check its jobs"},
-		{"jq missing", func(_ *testing.T, h host) { _ = os.Remove(h.root + "/usr/bin/jq") }, "not found"},
-	} {
-		t.Run(tt.name, func(t *testing.T) {
-			t.Parallel()
-			h := host{redis: testredis.Start(t), root: t.TempDir()}
-			for _, path := range []string{h.root + "/usr/local/bin/peer", h.root + "/usr/bin/jq"} {
-				if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-					t.Fatal(err)
-				}
-				if err := os.Symlink(requireTool(t, filepath.Base(path)), path); err != nil {
-					t.Fatal(err)
-				}
-			}
-			runJob(t, h, "26h", "true")
-			h.monitoredHost = startMonitoredHost(t, "a", "redis: {url: 'redis://"+h.redis.Addr()+"'}")
-			client, err := api.NewClient(h.api)
-			if err != nil {
-				t.Fatal(err)
-			}
-			testenv.Eventually(t, "the agent watches the job", func() bool {
-				s, err := client.Status(t.Context())
-				return err == nil && s.Expected.Known == 1 && s.Expected.Unknown == nil && s.Locks.Backend.Up
-			})
-			if mail := cronMail(t, h.root, h.api); mail != "" {
-				t.Fatalf("cron mails %q while all is well, want nothing", mail)
-			}
-			tt.fault(t, h)
-			var mail string
-			testenv.Eventually(t, "cron sends mail", func() bool {
-				mail = cronMail(t, h.root, h.api)
-				return mail != ""
-			})
-			if !strings.Contains(mail, tt.want) {
-				t.Errorf("cron mails %q, want it to contain %q", mail, tt.want)
-			}
-		})
-	}
 }
 
 // The page's pipe delivers the agent's JSON lines to syslog, and its command changes their level.

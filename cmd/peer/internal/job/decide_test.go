@@ -207,3 +207,25 @@ func TestCommandsOfTwoHostsMayDifferInDigitsAndTheHostsName(t *testing.T) {
 		}
 	}
 }
+
+func TestSuspendedTimesAreSkippedAndNotMadeUp(t *testing.T) {
+	for name, tt := range map[string]struct {
+		since, until time.Duration // after the scheduled time
+		inForce      bool
+		hasRun       bool
+		want         action
+	}{
+		"in force":                      {since: time.Minute, until: 9 * time.Hour, inForce: true, want: skip},
+		"in force after an own failure": {since: time.Minute, until: 9 * time.Hour, inForce: true, hasRun: true, want: fail},
+		"it covered the time":           {since: -time.Hour, until: time.Hour, want: skip},
+		"it ended before the time":      {since: -time.Hour, until: -time.Second, want: run},
+		"it began after the time":       {since: time.Minute, until: time.Hour, want: run},
+	} {
+		s := nightly(t, "a", 4*time.Hour)
+		s.hasRun = tt.hasRun
+		v := view{Now: s.began, IsSuspended: tt.inForce, Suspension: &api.Suspension{Since: threeAM.Add(tt.since), Until: new(threeAM.Add(tt.until))}}
+		if d := s.decide(v, s.began); d.action != tt.want {
+			t.Errorf("%s: decision = %+v, want the action %d", name, d, tt.want)
+		}
+	}
+}

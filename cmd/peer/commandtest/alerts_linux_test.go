@@ -1,0 +1,163 @@
+package commandtest
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/internal/testkit/testredis"
+)
+
+// cronAlerts runs the monitoring page's crontab line as cron does, with further flags, and returns what it mails and prints. Each
+// directory of the crontab's PATH is moved below root, which is also the home directory.
+func cronAlerts(t *testing.T, root, agentAddr, flags string) string {
+	t.Helper()
+	crontab := regexp.MustCompile(`(?m)^PATH=(.*)\n(?:\S+ ){5}(.*)$`).FindStringSubmatch(monitoringBlock(t, "PATH=", "alerts ", "alerts "+flags+" "))
+	if crontab == nil || strings.Contains(crontab[2], "%") {
+		t.Errorf("the crontab has %q, want a PATH and then a command without %%", crontab)
+		return ""
+	}
+	cmd := exec.CommandContext(t.Context(), "/bin/sh", "-c", crontab[2])
+	cmd.Env = []string{
+		"PATH=" + root + strings.ReplaceAll(crontab[1], ":", ":"+root), "HOME=" + root, "PEER_CONFIG=" + os.DevNull, "PEER_HTTP_ADDR=" + agentAddr,
+	}
+	out, _ := cmd.CombinedOutput() // cron ignores the exit status
+	return string(out)
+}
+
+// cronRoot returns a root for cronAlerts, whose mail prints the message.
+func cronRoot(t *testing.T) string {
+	root := t.TempDir()
+	bin := filepath.Join(root, "usr/bin")
+	script := `mkdir -p $0 && ln -s "$1" $0/peer && printf '#!/bin/sh\nexec /bin/cat\n' >$0/mail && chmod +x $0/mail`
+	if out, err := exec.Command("sh", "-c", script, bin, testenv.Binary(t)).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return root
+}
+
+func TestHostsThatStartTheCronLineTogetherTellAFailureAndItsEndOnce(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	var agents []*agent.Agent
+	var roots []string
+	for _, host := range []string{"a", "b", "c"} {
+		agents = append(agents, startAgent(t, host, func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() }))
+		roots = append(roots, cronRoot(t))
+	}
+	expect := func(when, flags, pattern string) {
+		t.Helper()
+		mails := make([]string, len(agents))
+		var hosts sync.WaitGroup
+		for i, a := range agents {
+			hosts.Go(func() { mails[i] = cronAlerts(t, roots[i], "unix://"+a.Socket(), flags) })
+		}
+		hosts.Wait()
+		if got := strings.Join(mails, ""); !regexp.MustCompile("^" + pattern + "$").MatchString(got) {
+			t.Fatalf("%s: the hosts mail %q, want %q", when, got, pattern)
+		}
+	}
+	runJob := func(command string) {
+		p := peerLock(t, r, "--at-least=1ms", "--expect=26h", "backup", "--", command)
+		p.Args[1] = "job"
+		p.run()
+	}
+	runJob("true")
+	expect("while all is well", "", "")
+	expect("for a test", "--test", `(NOTICE test: .*\n){3}`)
+	runJob("false")
+	wantPeer(t, agents[0], exit.Negative, "job/backup: the job backup has failed", "alerts")
+	broken := peerLock(t, nil, "ops", "--", "sh", "-c", "exit 7").viaAgent("unix://" + agents[0].Socket())
+	broken.Args[1] = "alerts"
+	broken.Env = append(broken.Env, "XDG_STATE_HOME="+t.TempDir())
+	wantExit(t, "with a broken mailer", broken.start(), 7, "")
+	expect("after a failure", "", `PROBLEM job/backup: the job backup has failed.*\n`)
+	expect("a minute later", "", "")
+	runJob("true")
+	expect("after a success", "", `RESOLVED job/backup: the job backup has succeeded.*\n`)
+	wantPeer(t, agents[0], exit.OK, "", "alerts")
+}
+
+func TestCronLineTellsOnceThatTheAgentOrRedisIsMissing(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	for name, tt := range map[string]struct {
+		fault func(*monitoredHost, *testredis.Server)
+		want  string
+	}{
+		"agent down": {func(h *monitoredHost, _ *testredis.Server) { _ = h.Process.Kill(); h.code() }, "PROBLEM agent/a: .*connection refused"},
+		"agent hung": {func(h *monitoredHost, _ *testredis.Server) { _ = h.Process.Signal(syscall.SIGSTOP) }, "PROBLEM agent/a: .*timed out"},
+		"Redis down": {func(_ *monitoredHost, r *testredis.Server) { r.Kill() }, "PROBLEM redis/a: "},
+		"Redis hung": {func(_ *monitoredHost, r *testredis.Server) { r.Pause() }, "PROBLEM redis/a: "},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := testredis.Start(t)
+			root := cronRoot(t)
+			socket := testenv.Socket(t)
+			h := &monitoredHost{process: startTool(t, "peer", "agent", "--name=a", "--bind="+freeAddr(), "--http=none", "--socket="+socket, "--redis=redis://"+r.Addr())}
+			addr := "unix://" + socket
+			testenv.Eventually(t, "there are no problems", func() bool {
+				code, _, _ := runInProcess(t, nil, "alerts", "--addr", addr)
+				return code == 0
+			})
+			if mail := cronAlerts(t, root, addr, ""); mail != "" {
+				t.Fatalf("cron mails %q while all is well, want nothing", mail)
+			}
+			tt.fault(h, r)
+			if mail := cronAlerts(t, root, addr, "--after=1s"); !regexp.MustCompile("^" + tt.want + ".*\n$").MatchString(mail) {
+				t.Errorf("cron mails %q, want one line with %q", mail, tt.want)
+			}
+			if mail := cronAlerts(t, root, addr, "--after=1s"); mail != "" {
+				t.Errorf("cron then mails %q, want nothing", mail)
+			}
+		})
+	}
+}
+
+func TestChatScriptKeepsTheMessageAsTextAndFailsIfItIsRefused(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	requireTool(t, "jq")
+	requireTool(t, "curl")
+	bodies := make(chan []byte, 2)
+	chat := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		bodies <- body
+		if r.URL.Path != "/secret" {
+			w.WriteHeader(http.StatusNotFound)
+		}
+	}))
+	defer chat.Close()
+	post := func(path string) error {
+		settings := putFile(t, t.TempDir(), "chat.curl", `url = "`+chat.URL+path+"\"\nnoproxy = \"*\"\n")
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", monitoringBlock(t, "curl", "/etc/peer/chat.curl", settings))
+		cmd.Stdin = strings.NewReader("PROBLEM job/\"$(id)\\n: <!channel> & 100%\nSTILL job/b\n")
+		return cmd.Run()
+	}
+	if err := post("/secret"); err != nil {
+		t.Fatal(err)
+	}
+	var got struct{ Text string }
+	const want = "PROBLEM job/\"$(id)\\n: &lt;!channel&gt; &amp; 100%\nSTILL job/b\n"
+	if err := json.Unmarshal(<-bodies, &got); err != nil || got.Text != want {
+		t.Errorf("the chat got %q, %v, want %q", got.Text, err, want)
+	}
+	if post("/revoked") == nil {
+		t.Error("the script succeeds although the chat has refused the message")
+	}
+}
