@@ -210,9 +210,10 @@ func TestPageShowsLocksOfOtherHosts(t *testing.T) {
 		done <- err
 	}()
 	pid := strconv.Itoa(os.Getpid())
+	waiter := regexp.MustCompile(`"text":"b: [^"]*pid ` + pid)
 	testenv.Eventually(t, "the holder and the waiter show", func() bool {
 		p := page()
-		return strings.Contains(p, `"node":"b","process":"deploy, pid `+pid) && strings.Contains(p, `"text":"b, pid `+pid)
+		return strings.Contains(p, `"node":"b","process":"deploy, pid `+pid) && waiter.MatchString(p)
 	})
 	if err := cb.Release(ctx, l); err != nil {
 		t.Fatal(err)
