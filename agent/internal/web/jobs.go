@@ -103,6 +103,9 @@ func (b timelineBuilder) plainLock(name string) Timeline {
 	case last.ForgottenAs != "":
 		out.State = "left"
 		out.Note = "forgotten; " + out.Note
+	case runFailed(last.Run) && last.ExpectMS < 0:
+		out.State = "left"
+		out.Note += "; not watched (--expect never)"
 	case runFailed(last.Run):
 		out.State = "failed"
 	}

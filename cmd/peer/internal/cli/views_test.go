@@ -139,7 +139,7 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 				s.startJob("never")(0)
 				s.startJob("")(1)
 			},
-			truth{db: "p0", cron: "p0", job: `"left","note":"exit 1[^"]*schedule never`},
+			truth{db: "p0", cron: "p0", job: `"left","note":"exit 1[^"]*not watched`},
 		},
 		"a job ends while Redis is away": {
 			func(s *site) {
