@@ -37,3 +37,31 @@ type fakeJobs struct{}
 func (fakeJobs) Jobs(context.Context) (api.Jobs, error) { return api.Jobs{Jobs: []api.Job{}}, nil }
 
 func (fakeJobs) RecentJobs() (api.Jobs, bool) { return api.Jobs{}, true }
+
+// fakeSuspensions knows no name, and fakeAlerts has no problems.
+type (
+	fakeSuspensions struct{}
+	fakeAlerts      struct{}
+)
+
+func (fakeSuspensions) Suspensions(context.Context, string) (api.Suspensions, error) {
+	return api.Suspensions{Suspensions: []api.Suspension{}}, nil
+}
+
+func (fakeSuspensions) Work(context.Context, string) (api.Work, error) {
+	return api.Work{Running: []api.LockHolder{}, Obstacles: []string{}}, nil
+}
+
+func (fakeSuspensions) Suspend(_ context.Context, name string, r api.SuspendRequest) (api.Suspension, error) {
+	return api.Suspension{Name: name, Reason: r.Reason}, nil
+}
+
+func (fakeSuspensions) Resume(context.Context, string) error { return nil }
+
+func (fakeAlerts) Alerts(context.Context) api.Alerts {
+	return api.Alerts{Problems: []api.StatusProblem{}, Unknown: []api.SubjectKind{}, Rebooting: []string{}, Alive: []string{}}
+}
+
+func (fakeAlerts) AlertLog(context.Context, string) (api.AlertLog, error) { return api.AlertLog{}, nil }
+
+func (fakeAlerts) UpdateAlertLog(context.Context, string, api.AlertLogUpdate) error { return nil }
