@@ -106,6 +106,7 @@ func TestSuspendStopsShardsInARedisCluster(t *testing.T) {
 	if got := workers(); got != "0 and 6" {
 		t.Fatalf("when peer suspend returns, %s workers run, want none of mail and the 6 others", got)
 	}
+	wantPeer(t, a, exit.OK, "mail is suspended: no reason given", "shards")
 	wantPeer(t, a, exit.OK, "resumed mail", "resume", "mail")
 	testenv.Eventually(t, "all workers run again", func() bool { return workers() == "6 and 6" })
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/app/describe"
 )
 
 func shardsCommand() *cmdline.Command {
@@ -91,7 +92,23 @@ func runShards(inv *invocation) error {
 				output.Cell(election.Name), len(election.Shards), output.Cell(c.Node), max(c.Shards, 1))
 		}
 	}
+	noteSuspensions(inv, all.Elections)
 	return inv.Print(f, doc)
+}
+
+// noteSuspensions explains the elections that lack an owner because they are suspended.
+func noteSuspensions(inv *invocation, elections []api.ShardSet) {
+	unowned := slices.DeleteFunc(slices.Clone(elections), func(e api.ShardSet) bool { return len(e.Unowned) == 0 })
+	if len(unowned) == 0 {
+		return
+	}
+	var status api.Status // unlike /v1/suspensions, it does not wait for a Redis that is down
+	_, _ = inv.request(http.MethodGet, "/v1/status", nil, nil, &status)
+	for _, s := range status.Suspensions {
+		if slices.ContainsFunc(unowned, func(e api.ShardSet) bool { return e.Name == s.Name }) {
+			inv.Note("%s is suspended: %s", output.Cell(s.Name), output.Cell(describe.Suspension(s, time.Now())))
+		}
+	}
 }
 
 func drawElections(t *output.Table, all api.Shards, wide bool) {
