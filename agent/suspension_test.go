@@ -169,7 +169,7 @@ func TestSuspendNamesAHolderThatCannotObey(t *testing.T) {
 	})
 }
 
-func TestJobWhoseHistoryRedisLosesIsReportedUntilItRuns(t *testing.T) {
+func TestProgramsJobIsReportedAfterALossOfRedisAndIfItIgnoresASuspension(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		r := w.StartRedis()
 		n := w.Start(testcluster.Spec{Name: "a", Redis: true})
@@ -200,5 +200,13 @@ func TestJobWhoseHistoryRedisLosesIsReportedUntilItRuns(t *testing.T) {
 		waitForValue(w, time.Minute, `<nil>, backup every "" unwatched, warning/unwatched`, state)
 		run(1)
 		waitForValue(w, 0, `<nil>, backup every "26h" failed, job/backup`, state)
+
+		// These runs are not those of `peer job`, so they ignore a suspension.
+		_, err := n.Client().Suspend(w.Context(), "backup", api.SuspendRequest{})
+		requireKind(w, err, api.KindNotPossible)
+		suspend(w, n, "backup", api.SuspendRequest{Force: true})
+		w.Sleep(time.Minute)
+		run(0)
+		waitForValue(w, 0, `<nil>, backup every "26h" , suspension/backup`, state)
 	})
 }

@@ -76,7 +76,7 @@ func (s *Snapshot) readIgnored(ctx context.Context, c *lockclient.Client) error 
 		case last.Started.Sub(suspension.Since) < lastStart:
 		case n.Kind == lockclient.KindPeriodic:
 			state, err := lockinfo.ReadJob(ctx, c, n.Name)
-			if state.Record == nil || state.Record.Last.Fence < last.Fence { // a run by hand is in the record
+			if !lockinfo.IsInRecord(last, state) { // as a run by hand would be
 				n.IgnoredOn = last.Node
 			}
 			return err
@@ -95,7 +95,8 @@ func (s Snapshot) suspensionProblems() (out []api.ExpectedName) {
 		i := slices.IndexFunc(s.Names, func(n Name) bool { return n.Name == suspension.Name })
 		switch age := now.Sub(suspension.Since); {
 		case i >= 0 && s.Names[i].IgnoredOn != "":
-			problem.Text = fmt.Sprintf("%s has started on %s although it is suspended, as it does under peer v0.18.0", suspension.Name, s.Names[i].IgnoredOn)
+			problem.Text = fmt.Sprintf("%s has started on %s although it is suspended, as it does under `peer lock` or v0.18.0",
+				suspension.Name, s.Names[i].IgnoredOn)
 		case suspension.Until == nil && age >= maxOpenSuspension:
 			problem.Text = fmt.Sprintf("%s has been suspended for %s: %s", suspension.Name, text.ShortDuration(age), describe.Suspension(suspension, now))
 		default:

@@ -16,12 +16,16 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
+// recentRuns reaches past a few maintenance runs to the last run of a job.
+const recentRuns = 10
+
 // A survey is what Redis and gossip show of one name.
 type survey struct {
 	name       string
 	isRecorded bool       // it has a summary, a job's record or a suspension
 	locks      []api.Lock // that of the name, and those of its shards
 	roster     api.Lock
+	plainRunOn string // the host of a job's last run, if that has not used the job's record
 	members    []cluster.Member
 }
 
@@ -40,6 +44,10 @@ func (k *Keeper) Work(ctx context.Context, name string) (api.Work, error) {
 func (k *Keeper) survey(ctx context.Context, name string) (survey, error) {
 	c := k.cfg.Locks
 	s := survey{name: name, members: k.cfg.View().Members}
+	runs, _, err := c.LatestRuns(ctx, []string{name}, recentRuns) // before the record, which a job writes first
+	if err != nil {
+		return s, err
+	}
 	job, err := lockinfo.ReadJob(ctx, c, name)
 	if err != nil {
 		return s, err
@@ -48,8 +56,12 @@ func (k *Keeper) survey(ctx context.Context, name string) (survey, error) {
 	if err != nil {
 		return s, err
 	}
-	s.isRecorded = job.Record != nil || job.Suspension != nil ||
-		slices.ContainsFunc(summaries, func(summary lockclient.RunSummary) bool { return summary.Name == name })
+	summary := slices.IndexFunc(summaries, func(summary lockclient.RunSummary) bool { return summary.Name == name })
+	s.isRecorded = job.Record != nil || job.Suspension != nil || summary >= 0
+	last := slices.IndexFunc(runs[name], func(r lockclient.Run) bool { return !r.Maintenance })
+	if summary >= 0 && summaries[summary].Kind == lockclient.KindPeriodic && last >= 0 && !lockinfo.IsInRecord(runs[name][last], job) {
+		s.plainRunOn = runs[name][last].Node
+	}
 	roster, err := c.Inspect(ctx, api.RosterLock(name))
 	if err != nil && !errors.Is(err, lockclient.ErrBadName) { // a long name has no roster
 		return s, err
@@ -110,6 +122,11 @@ func (s survey) work() api.Work {
 				w.Running = append(w.Running, hold.LockHolder)
 			}
 		}
+	}
+	if s.plainRunOn != "" {
+		w.Obstacles = append(w.Obstacles, fmt.Sprintf(
+			"its last run, on %s, came from `peer lock`, a program or v0.18.0, which ignore suspensions: make sure that all hosts now start it with `peer job`",
+			s.plainRunOn))
 	}
 	for _, m := range s.members {
 		s.examineMember(m, &w)

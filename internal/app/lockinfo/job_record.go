@@ -47,6 +47,12 @@ func ReadJob(ctx context.Context, c *lockclient.Client, name string) (api.JobSta
 	return state, err
 }
 
+// IsInRecord reports whether run, from the history, was started by a `peer job` that keeps a record and obeys
+// suspensions. state must have been read after run.
+func IsInRecord(run lockclient.Run, state api.JobState) bool {
+	return state.Record != nil && state.Record.Last.Fence >= run.Fence
+}
+
 // WriteJob replaces the record of the job name. If that is refused, the error is an *api.Problem.
 func WriteJob(ctx context.Context, c *lockclient.Client, name string, u api.JobUpdate) error {
 	u.Record.Version = api.JobRecordVersion

@@ -36,7 +36,7 @@ func SuspendRefusal(name string, work api.Work) error {
 			"see `peer jobs` and `peer shards` for the names; to suspend it before its first run, pass --force")
 	case len(work.Obstacles) > 0:
 		return api.KindNotPossible.Problem(fmt.Sprintf("%q would keep running: %s", name, strings.Join(work.Obstacles, "; ")),
-			"to suspend it on the other hosts only, pass --force")
+			"to suspend it all the same, pass --force")
 	}
 	return nil
 }
