@@ -9,8 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
 // keyDirs returns the places for the key. They depend on no variable, so agents find each other
@@ -49,7 +47,8 @@ func belongsToAnotherUser(dir string) bool {
 
 // isForbidden reports whether this user lacks the permission to write to dir, or to create it.
 func isForbidden(dir string) bool {
-	err := unix.Access(dir, unix.W_OK)
+	const mayWrite = 2 // W_OK, which package syscall does not export
+	err := syscall.Access(dir, mayWrite)
 	if errors.Is(err, fs.ErrNotExist) {
 		return isForbidden(filepath.Dir(dir))
 	}
