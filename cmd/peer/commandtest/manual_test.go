@@ -179,7 +179,8 @@ func usageErrorOf(t *testing.T, words []string, complete bool) string {
 				v.Run = func(*cmdline.Call) error { return nil }
 			case v.Run != nil && v.Name != "help" && !asks:
 				v.Run = func(inv *cmdline.Call) error {
-					if v.RunsChild && !slices.Contains(inv.Args, "--") {
+					listsAlerts := v.Name == "alerts" && len(inv.Args) == 0
+					if v.RunsChild && !listsAlerts && !slices.Contains(inv.Args, "--") {
 						return exit.Usagef("no COMMAND")
 					}
 					return nil
@@ -240,6 +241,10 @@ func TestManualListsTheExportedMetrics(t *testing.T) {
 	defer locks.Close()
 	if err := locks.RecordRun(t.Context(), lockclient.RunReport{Name: "job", Fence: 1, Kind: lockclient.KindPeriodic}); err != nil {
 		t.Fatal(err)
+	}
+	// One metric needs a suspension.
+	if code, _, said := runInProcess(t, nil, "suspend", "--force", "--addr", a.HTTPAddr(), "paused"); code != 0 {
+		t.Fatal(said)
 	}
 	// One metric needs a critical instance. An instance with a TTL is critical until its first report.
 	if code, _, said := runInProcess(t, nil, "services", "register", "web", "--port", "1", "--ttl", "1h", "--addr", a.HTTPAddr()); code != 0 {
