@@ -92,7 +92,7 @@ func TestSuspendStopsShardsInARedisCluster(t *testing.T) {
 	dir := t.TempDir()
 	const worker = `f=$0/$1-$PEER_SHARD; trap 'sleep 0.3; rm $f; exit' TERM; touch $f; while sleep 0.1 || true; do :; done`
 	for _, name := range []string{"mail", "bystander"} {
-		p := peerLock(t, nil, "--shards=6", name, "--", "sh", "-c", worker, dir, name).viaAgent("unix://" + a.Socket())
+		p := peerLock(t, nil, "--shards=6", "--service="+name, "--port=9000", name, "--", "sh", "-c", worker, dir, name).viaAgent("unix://" + a.Socket())
 		p.Args[1] = "elect"
 		p.start()
 	}
@@ -107,6 +107,7 @@ func TestSuspendStopsShardsInARedisCluster(t *testing.T) {
 		t.Fatalf("when peer suspend returns, %s workers run, want none of mail and the 6 others", got)
 	}
 	wantPeer(t, a, exit.OK, "mail is suspended: no reason given", "shards")
+	wantPeer(t, a, exit.OK, "", "drain", "--service=mail", "--until-stopped", "--wait=30s")
 	wantPeer(t, a, exit.OK, "resumed mail", "resume", "mail")
 	testenv.Eventually(t, "all workers run again", func() bool { return workers() == "6 and 6" })
 }

@@ -58,7 +58,18 @@ func (w *Waiter) survey(ctx context.Context, timeout time.Duration) (verdict, er
 		}
 		w.seen.addHolds(locks)
 	}
-	return w.seen.decide(locks), nil
+	v := w.seen.decide(locks)
+	v.running = slices.DeleteFunc(v.running, func(l lock) bool { return len(l.holds) == 0 && w.isSuspended(ctx, l.name) })
+	return v, nil
+}
+
+// isSuspended reports whether a suspension explains why an election has no lock in this Redis.
+func (w *Waiter) isSuspended(ctx context.Context, election string) bool {
+	if suspension, _ := w.cfg.Agent.Suspension(ctx, election); suspension == nil {
+		return false
+	}
+	work, err := w.cfg.Agent.Work(ctx, election)
+	return err == nil && len(work.Obstacles) == 0
 }
 
 // stillRunning returns the part of running that is known to continue. Unlike survey, it does not scan
