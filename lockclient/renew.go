@@ -28,16 +28,28 @@ type renewer struct {
 // renewDue renews the locks whose timers have fired, in one batch with the locks that are nearly
 // due. The locks have been removed from the timers; tick schedules each again unless it has ended.
 func (rn *renewer) renewDue(woken []*Lock) {
-	due := slices.DeleteFunc(woken, func(l *Lock) bool { return !rn.tick(l, 0) })
+	var due, long []*Lock
+	tick := func(l *Lock, early time.Duration) {
+		renew, becameLong := rn.tick(l, early)
+		if renew {
+			due = append(due, l)
+		}
+		if becameLong {
+			long = append(long, l)
+		}
+	}
+	for _, l := range woken {
+		tick(l, 0)
+	}
 	if len(due) == 0 {
+		rn.openSpareConns(long)
 		return
 	}
 	for _, l := range rn.PopDue(time.Now().Add(due[0].req.TTL / earlyRenewDivisor)) {
-		if rn.tick(l, l.req.TTL/earlyRenewDivisor) {
-			due = append(due, l)
-		}
+		tick(l, l.req.TTL/earlyRenewDivisor)
 	}
 	rn.c.store.tasks.Go(func() {
+		defer rn.openSpareConns(long) // any sooner, that would take the only connection from these renewals
 		// Replies arrive in order, so send the locks with the shortest time to live first.
 		slices.SortStableFunc(due, func(a, b *Lock) int { return cmp.Compare(a.req.TTL, b.req.TTL) })
 		cmds := make([]backend.Command, len(due))
@@ -52,17 +64,20 @@ func (rn *renewer) renewDue(woken []*Lock) {
 }
 
 // tick advances l's renewal schedule, resets its timer, and reports whether to renew l now. A
-// renewal that is due within early counts as due.
-func (rn *renewer) tick(l *Lock, early time.Duration) (renew bool) {
-	var becameLong bool
+// renewal that is due within early counts as due. becameLong is true once, when l has been held for
+// lease.LongHoldAfter. Only then is it worth a subscription to loss messages and a spare connection.
+func (rn *renewer) tick(l *Lock, early time.Duration) (renew, becameLong bool) {
 	l.updateLease(func(h *lease.Holder) { renew, becameLong = h.Tick(lease.Now(), early) })
-	// Only a lock that has been held for lease.LongHoldAfter is worth the cost of a subscription to
-	// loss messages and of a spare connection for renewals.
 	if becameLong {
 		rn.c.store.Subscribe(l.req.channel)
+	}
+	return renew, becameLong
+}
+
+func (rn *renewer) openSpareConns(locks []*Lock) {
+	for _, l := range locks {
 		rn.c.store.OpenSpareConn(l.req.Keys.Lock)
 	}
-	return renew
 }
 
 // sendRenewals sends a renewal for each of locks, and returns the outcome of the last.
