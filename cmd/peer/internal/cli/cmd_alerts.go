@@ -21,9 +21,10 @@ import (
 
 func alertsCommand() *cmdline.Command {
 	return &cmdline.Command{
-		Name:     "alerts",
-		Synopsis: "[-o FORMAT] [[--after DURATION] [--remind DURATION] [--test] NAME -- COMMAND ARG...]",
-		Summary:  "list the current problems, or send what has changed by mail or chat",
+		Name:          "alerts",
+		Synopsis:      "[-o FORMAT] [[--after DURATION] [--remind DURATION] [--test] NAME -- COMMAND ARG...]",
+		ShortSynopsis: "[NAME -- COMMAND]",
+		Summary:       "list the current problems, or send what has changed by mail or chat",
 		Description: `
 Without NAME, it lists the current problems and changes nothing. It exits with status 2 if there
 are any. With -o json it prints the body of GET /v1/alerts.
