@@ -82,9 +82,10 @@ func (a *Agent) gossipPart(r resolved) part {
 
 // openAgreement must follow the start of gossip at once, which makes the data dir look used.
 func (a *Agent) openAgreement() {
+	restarted := a.membership.restarted(a.membership.cluster.Stats()) || a.cfg.hasUsedDefaultDir(a.registry.DataDir())
 	a.monitor.agreement = doctor.OpenAgreement(doctor.AgreementConfig{
 		File:     sidefile.Config{Dir: a.registry.DataDir(), FS: a.cfg.Seams.FS, Logger: a.logger},
-		Keyspace: a.cfg.locks().Keyspace(), HasSeeds: len(a.cfg.Join) > 0, Restarted: a.membership.restarted(a.membership.cluster.Stats()),
+		Keyspace: a.cfg.locks().Keyspace(), HasSeeds: len(a.cfg.Join) > 0, Restarted: restarted,
 	})
 }
 

@@ -1,6 +1,9 @@
 package agent
 
 import (
+	"os"
+	"path/filepath"
+
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/internal/registry"
@@ -53,4 +56,14 @@ func (c Config) loopbackKey(logger hclog.Logger) []byte {
 			"err", text.OneLine(err), "fix", "give the agents a key with --encrypt-file")
 	}
 	return key
+}
+
+// hasUsedDefaultDir reports whether an agent has run in dir, the data dir that c has chosen by default. Members are not
+// remembered there, so only the memory of the rotation shows it.
+func (c Config) hasUsedDefaultDir(dir string) bool {
+	if c.DataDir != "" || dir == "" {
+		return false
+	}
+	_, err := os.Stat(filepath.Join(dir, "rotation.json"))
+	return err == nil
 }
