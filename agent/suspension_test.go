@@ -84,6 +84,8 @@ func TestSuspendedShardsStopWithoutAnAlarmAndReturnOnce(t *testing.T) {
 
 		_, err := a.Client().Suspend(w.Context(), "mial", api.SuspendRequest{})
 		requireKind(w, err, api.KindNoLock)
+		_, err = a.Client().Suspend(w.Context(), "mail/1", api.SuspendRequest{})
+		requireKind(w, err, api.KindNotPossible)
 		_, err = a.Client().Suspend(w.Context(), "mail", api.SuspendRequest{Reason: "two\nlines"})
 		requireKind(w, err, api.KindBadRequest)
 		suspend(w, a, "mail", api.SuspendRequest{Reason: `<b>"disks"`, ForMS: time.Minute.Milliseconds()})

@@ -16,6 +16,8 @@ type Alerts struct {
 	// Rebooting has the members that have stopped cleanly, and still have time to return.
 	Rebooting []string `json:"rebooting"`
 	Alive     []string `json:"alive"` // the names of the live members
+	// Suspended has the keys of the elections and services that have no problem because they are suspended.
+	Suspended []string `json:"suspended,omitempty"`
 	HasRedis  bool     `json:"has_redis"`
 }
 

@@ -19,6 +19,8 @@ type Job struct {
 	Schedule string     `json:"schedule"`
 	TimeZone string     `json:"time_zone"` // the zone of Schedule and NextDue, or empty
 	Problem  RunProblem `json:"problem"`   // failed, overdue, unwatched or empty
+	// Retrying is set while the last run has failed, which is no problem yet because another attempt follows.
+	Retrying bool `json:"retrying,omitempty"`
 
 	LastSuccess *time.Time  `json:"last_success"` // when the last successful run ended
 	NextDue     *time.Time  `json:"next_due"`     // null if that is unknown, or until a suspension without an end is over

@@ -32,6 +32,7 @@ func (s Snapshot) job(n Name) api.Job {
 	}
 	runs := n.Runs[0]
 	job.Problem, _ = s.problemOf(n)
+	job.Retrying = n.IsRetrying
 	job.Schedule = schedule.Stated(runs[0])
 	if !n.LastSuccess.IsZero() {
 		job.LastSuccess = new(n.LastSuccess)

@@ -23,6 +23,12 @@ func Alerts(s api.Status, in Inputs) api.Alerts {
 			out.Alive = append(out.Alive, m.Name)
 		}
 	}
+	for _, suspension := range s.Suspensions {
+		out.Suspended = append(out.Suspended, describe.NewProblem(api.SubjectElection, suspension.Name, "", "").Key)
+	}
+	for _, service := range s.Services.Suspended {
+		out.Suspended = append(out.Suspended, describe.NewProblem(api.SubjectService, service, "", "").Key)
+	}
 	problems := s.Verdict.Problems
 	minority, isMinority := minorityProblem(out, problems)
 	if isMinority {

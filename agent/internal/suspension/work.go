@@ -95,6 +95,11 @@ func obeys(role api.Role) bool {
 	return slices.Contains([]api.Role{api.RoleJob, api.RoleLeader, api.RoleShard, api.RoleFixedLeader}, role)
 }
 
+func isShard(lock api.Lock) bool {
+	return slices.ContainsFunc(lock.Holds(), func(h api.LockHold) bool { return h.Role == api.RoleShard }) ||
+		slices.ContainsFunc(lock.Waiters, func(w api.LockWaiter) bool { return w.Role == api.RoleShard })
+}
+
 func (s survey) work() api.Work {
 	w := api.Work{Known: s.isRecorded || len(s.roster.Holds()) > 0, Running: []api.LockHolder{}, Obstacles: []string{}}
 	// Processes from v0.18.0, and those that use its agent, state no role.
@@ -109,6 +114,9 @@ func (s survey) work() api.Work {
 		examine(entry.Node, entry.PID, entry.Role)
 	}
 	for _, lock := range s.locks {
+		if lock.Name == s.name && isShard(lock) {
+			return api.Work{Running: []api.LockHolder{}, Obstacles: []string{"it is a single shard, and only a whole election can be suspended"}, Known: true}
+		}
 		for _, waiter := range lock.Waiters {
 			examine(waiter.Node, waiter.PID, waiter.Role)
 		}

@@ -21,6 +21,7 @@ type site struct {
 	log       api.AlertLog
 	problems  map[string][]string // the keys that each host sees; those of "" are seen by all
 	rebooting []string
+	suspended []string
 	jobs      []api.Job
 	isDown    map[string]bool // agents
 	redisDown bool
@@ -45,7 +46,7 @@ func (a fakeAgent) Alerts(context.Context) (api.Alerts, error) {
 	if a.isDown[a.host] {
 		return api.Alerts{}, &api.UnreachableError{Err: errors.New("connection refused")}
 	}
-	out := api.Alerts{Node: a.host, HasRedis: true, Rebooting: a.rebooting}
+	out := api.Alerts{Node: a.host, HasRedis: true, Rebooting: a.rebooting, Suspended: a.suspended}
 	for _, host := range []string{"a", "b"} {
 		if !a.isDown[host] {
 			out.Alive = append(out.Alive, host)
@@ -119,8 +120,22 @@ func TestProblemIsToldOnceRemindedDailyAndResolvedOnce(t *testing.T) {
 		time.Sleep(time.Hour)
 		s.expect("a day after the first", "STILL job/backup, STILL service/web")
 		s.problems[""] = nil
-		s.jobs = []api.Job{{Name: "backup", LastRun: &api.Run{Node: "b"}}}
+		s.jobs = []api.Job{{Name: "backup", LastRun: successAt(time.Now())}}
 		s.expect("after the recovery", "RESOLVED job/backup, RESOLVED service/web")
+	})
+}
+
+func successAt(end time.Time) *api.Run {
+	return &api.Run{Node: "b", Outcome: api.RunExited, ExitCode: new(0), Ended: &end}
+}
+
+func TestSuspendedElectionIsNotResolved(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.problems[""] = []string{"election/db"}
+		s.expect("while it crashes", "PROBLEM election/db")
+		s.problems[""] = nil
+		s.suspended = []string{"election/db"}
+		s.expect("once it is suspended", "NOTICE election/db")
 	})
 }
 
@@ -128,6 +143,7 @@ func TestJobIsNotResolvedWithoutARun(t *testing.T) {
 	for name, jobs := range map[string][]api.Job{
 		"forgotten": nil,
 		"lost":      {{Name: "backup", Problem: api.RunUnwatched}},
+		"resumed":   {{Name: "backup", LastRun: successAt(time.Time{}), NextDue: new(time.Now())}},
 		"suspended": {{Name: "backup", LastRun: &api.Run{}, Suspension: &api.Suspension{}}},
 	} {
 		withSite(t, func(s *site) {

@@ -14,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 )
 
 // A verb begins a line of a message.
@@ -53,6 +54,8 @@ const (
 	reminderSlack = 30 * time.Second
 	// tellerGrace is how late the reminder of a live host may be before others conclude that it sends none.
 	tellerGrace = 5 * time.Minute
+	// clockSkew is how far the Redis server's clock may be behind that of a host.
+	clockSkew = 2 * time.Second
 )
 
 // A judge compares what one agent sees with what has been told.
@@ -92,7 +95,12 @@ func (j judge) changes(open []api.ToldAlert, local bool) (out []change) {
 		out = append(out, reminders...)
 	}
 	for _, told := range open {
-		if j.hasEnded(told) {
+		switch {
+		case !j.hasEnded(told):
+		case slices.Contains(j.Suspended, told.Key):
+			told.Text = told.Subject + " is suspended, so its problem is no longer reported"
+			out = append(out, change{verb: notice, alert: told, ends: true})
+		default:
 			told.Text = j.describeEnd(told)
 			out = append(out, change{verb: resolved, alert: told, ends: true})
 		}
@@ -137,13 +145,23 @@ func withJobEnd(c change, jobs []api.Job) change {
 		c.alert.Text = "the job " + name + " is suspended: " + describe.Suspension(*jobs[i].Suspension, time.Now())
 	case i >= 0 && jobs[i].Running != nil:
 		c.alert.Text = "the job " + name + " is running on " + jobs[i].Running.Node
-	case i >= 0 && jobs[i].LastRun != nil && jobs[i].Schedule != "never":
+	case i >= 0 && hasSucceededSince(jobs[i], c.alert.Since):
 		c.alert.Text = "the job " + name + " has succeeded on " + jobs[i].LastRun.Node
+	case i >= 0 && jobs[i].NextDue != nil:
+		c.verb = notice
+		c.alert.Text = "the job " + name + " has not succeeded since, but its next run is now due " + describe.DueTime(*jobs[i].NextDue, time.Now())
 	default:
 		c.verb = notice
 		c.alert.Text = "the job " + name + " is no longer watched"
 	}
 	return c
+}
+
+// hasSucceededSince reports whether the last run of job has succeeded after its problem was found, which was shortly before
+// it was told.
+func hasSucceededSince(job api.Job, told time.Time) bool {
+	last := job.LastRun
+	return last != nil && last.ExitCode != nil && lockinfo.Succeeded(last.Outcome, *last.ExitCode) && last.Ended.After(told.Add(-clockSkew))
 }
 
 // confirmed returns the changes that need not last, or that are also among the earlier ones.

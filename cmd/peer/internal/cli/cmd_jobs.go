@@ -25,6 +25,7 @@ Its state is ok, or one or more of:
 
   failed      its last run that has ended did not succeed
   overdue     it did not start when it was due
+  retrying    an attempt has failed, and --attempts allows another
   running     it holds its lock, on the host shown
   suspended   it does not start until it is resumed
   unwatched   Redis has lost its runs, and it has not run since
@@ -107,6 +108,9 @@ func jobState(job api.Job) (state, style string) {
 	if job.Problem != "" {
 		parts = append(parts, string(job.Problem))
 	}
+	if job.Retrying {
+		parts = append(parts, "retrying")
+	}
 	if job.Running != nil {
 		parts = append(parts, "running on "+job.Running.Node)
 	}
@@ -116,7 +120,7 @@ func jobState(job api.Job) (state, style string) {
 	switch {
 	case job.Problem == api.RunFailed, job.Problem == api.RunOverdue:
 		style = output.Bad
-	case job.Problem != "", job.Suspension != nil:
+	case job.Problem != "", job.Retrying, job.Suspension != nil:
 		style = output.Warn
 	}
 	return cmp.Or(strings.Join(parts, ", "), "ok"), style

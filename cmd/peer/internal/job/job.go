@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -32,7 +33,7 @@ type job struct {
 	clockOffset time.Duration // how far the Redis server's clock is ahead
 	lastSeen    *api.JobRun   // the newest attempt of the scheduled time
 	refusals    int           // requests in a row that have found the lock taken
-	knowsTTL    bool          // a run by hand has read the job's time to live
+	hasLooked   bool          // a run by hand has read the job's time to live and its holder
 
 	current  *grant
 	unstored *api.JobUpdate // the end of the last run, if it has yet to reach Redis
@@ -219,13 +220,19 @@ func (j *job) mayRun(ctx context.Context, own uint64) (view, error) {
 // requestByHand waits for the lock like `peer lock`, but with the job's time to live, so that it also waits out the
 // job's lease after Redis has lost it.
 func (j *job) requestByHand(ctx context.Context, acquire func() (locker.Hold, error)) error {
-	if !j.knowsTTL && !j.options.HasTTL {
+	if !j.hasLooked {
 		state, err := j.readState(ctx)
 		if err != nil {
 			return err
 		}
-		j.knowsTTL = true
-		j.useTTL(time.Duration(recordOf(state).TTLMS) * time.Millisecond)
+		j.hasLooked = true
+		if !j.options.HasTTL {
+			j.useTTL(time.Duration(recordOf(state).TTLMS) * time.Millisecond)
+		}
+		if hold := state.Hold; hold != nil && hold.Released {
+			j.spec.Out.Note("nothing runs, but --at-least keeps %s for another %s; to run it sooner, use %s",
+				output.Cell(j.name), output.FormatMillis(hold.ExpiresInMS), hint.Command("peer unlock --force %s", j.name))
+		}
 		return decided{decision{action: wait}} // the next Acquire reads the new time to live
 	}
 	held, err := acquire()
@@ -347,8 +354,14 @@ func (j *job) storeEndAfterOutage(result error) {
 	j.unstored = nil
 	for end := time.Now().Add(j.spec.ConnectWait); update != nil && time.Now().Before(end) && !j.fg.MustExit(result); {
 		err := j.write(context.Background(), *update)
-		if !runner.IsOutage(err) || j.fg.Sleep(time.Second) != nil {
+		if err == nil {
 			return
 		}
+		if !runner.IsOutage(err) || j.fg.Sleep(time.Second) != nil {
+			break
+		}
+	}
+	if update != nil && result == nil && j.attempts > 1 {
+		j.spec.Out.Note("failed to record that %s has succeeded, so another host may repeat it", output.Cell(j.name))
 	}
 }
