@@ -17,7 +17,7 @@ async def hold() -> None:
 
 loop = asyncio.new_event_loop()
 acquired = loop.run_until_complete(agent.lock("acquired", ttl=3).acquire())
-task = loop.create_task(hold())
+tasks = [loop.create_task(hold())]
 loop.run_forever()
 loop.close()
 sys.stdin.read()

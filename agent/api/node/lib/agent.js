@@ -177,4 +177,4 @@ function instancesOf({ instances = [] }) {
   return Array.from(instances, ({ node, addr, port, id, tags, meta }) => ({ ...peerAt(node, addr, port), id, tags, meta }));
 }
 
-module.exports = { Agent };
+exports.Agent = Agent;

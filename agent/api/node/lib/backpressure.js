@@ -94,4 +94,4 @@ class Backpressure {
   }
 }
 
-module.exports = { Backpressure };
+exports.Backpressure = Backpressure;

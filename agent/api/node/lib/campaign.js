@@ -104,4 +104,4 @@ class Campaign {
   }
 }
 
-module.exports = { lead };
+exports.lead = lead;

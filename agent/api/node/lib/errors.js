@@ -123,20 +123,18 @@ function warn(what, error) {
   process.emitWarning(`${what}: ${error}`, "PeerWarning");
 }
 
-module.exports = {
-  LockLost,
-  LockTimeout,
-  NoPeer,
-  PeerError,
-  Unavailable,
-  errorOf,
-  deniedSocket,
-  hasType,
-  isCausedBy,
-  isDenial,
-  isNoListener,
-  socketError,
-  typeOf,
-  unavailable,
-  warn,
-};
+exports.LockLost = LockLost;
+exports.LockTimeout = LockTimeout;
+exports.NoPeer = NoPeer;
+exports.PeerError = PeerError;
+exports.Unavailable = Unavailable;
+exports.errorOf = errorOf;
+exports.deniedSocket = deniedSocket;
+exports.hasType = hasType;
+exports.isCausedBy = isCausedBy;
+exports.isDenial = isDenial;
+exports.isNoListener = isNoListener;
+exports.socketError = socketError;
+exports.typeOf = typeOf;
+exports.unavailable = unavailable;
+exports.warn = warn;

@@ -247,4 +247,4 @@ function deadlineOf(lease, sent) {
   return written + lease.expires_in_ms - MARGIN * lease.ttl_ms;
 }
 
-module.exports = { Lease };
+exports.Lease = Lease;

@@ -60,4 +60,5 @@ class Limit {
   }
 }
 
-module.exports = { checkAtMost, Limit };
+exports.checkAtMost = checkAtMost;
+exports.Limit = Limit;

@@ -136,4 +136,4 @@ class Link {
   }
 }
 
-module.exports = { Link };
+exports.Link = Link;

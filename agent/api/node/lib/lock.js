@@ -79,4 +79,6 @@ function viewOf(lease) {
   });
 }
 
-module.exports = { acquire, Suspended, withLock };
+exports.acquire = acquire;
+exports.Suspended = Suspended;
+exports.withLock = withLock;

@@ -95,4 +95,6 @@ class Outage {
   }
 }
 
-module.exports = { AGENT_DOWN, Outage, RETRY_PAUSE };
+exports.AGENT_DOWN = AGENT_DOWN;
+exports.Outage = Outage;
+exports.RETRY_PAUSE = RETRY_PAUSE;

@@ -52,4 +52,5 @@ class Reporter {
   }
 }
 
-module.exports = { reportable, Reporter };
+exports.reportable = reportable;
+exports.Reporter = Reporter;

@@ -155,4 +155,5 @@ function warnOnce(error) {
   warned = true;
 }
 
-module.exports = { keepThreadFor, Standby };
+exports.keepThreadFor = keepThreadFor;
+exports.Standby = Standby;

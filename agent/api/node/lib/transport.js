@@ -132,4 +132,4 @@ function problemIn(response) {
   }
 }
 
-module.exports = { Transport };
+exports.Transport = Transport;

@@ -141,4 +141,4 @@ class Waiter {
   }
 }
 
-module.exports = { Waiter };
+exports.Waiter = Waiter;
