@@ -66,9 +66,6 @@ type Config[T any] struct {
 	// from a hot key; see [Selector.NextFor]. Other policies ignore it. Default: a key stays with its
 	// peer however busy that peer is, as sessions need.
 	Overflow bool
-
-	// Deprecated: Sticky has no effect, because keys stay with their peer unless Overflow is set.
-	Sticky bool
 }
 
 func (c Config[T]) withDefaults() Config[T] {

@@ -39,8 +39,6 @@ type ShardSet struct {
 	// Conflicts lists the hosts whose candidates want another number of shards. Their
 	// shards are not in Shards.
 	Conflicts []ShardConflict `json:"conflicts"`
-	// Plain is set only by agents up to v0.17.0, for an election that no agent announces.
-	Plain bool `json:"plain,omitempty"`
 }
 
 // Shard is one shard and its owner.

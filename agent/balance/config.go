@@ -73,9 +73,6 @@ type Config struct {
 	// busy that instance is, as sessions need. The key still moves while its instance fails or is out
 	// of rotation, and for a retry or a hedged request.
 	Overflow bool
-
-	// Deprecated: Sticky has no effect, because keys stay with their instance unless Overflow is set.
-	Sticky bool
 }
 
 func (c Config) withDefaults() Config {
