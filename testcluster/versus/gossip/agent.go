@@ -3,8 +3,6 @@
 package main
 
 import (
-	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -74,16 +72,6 @@ func (a *agent) signal(s syscall.Signal) {
 	}
 }
 
-// gone waits until the process has ended.
-func (a *agent) gone(ctx context.Context) error {
-	select {
-	case <-a.exited:
-		return nil
-	case <-ctx.Done():
-		return fmt.Errorf("%s does not end: %w", a.Name, ctx.Err())
-	}
-}
-
 func (a *agent) running() bool {
 	select {
 	case <-a.exited:
@@ -91,15 +79,6 @@ func (a *agent) running() bool {
 	default:
 		return true
 	}
-}
-
-// verdicts counts how often the agent's log reports a member as failed.
-func (a *agent) verdicts() (int, error) {
-	b, err := os.ReadFile(a.logFile)
-	if err != nil {
-		return 0, fmt.Errorf("read log: %w", err)
-	}
-	return bytes.Count(b, []byte(a.mark)), nil
 }
 
 // cpu returns the processor time that the process has used so far.

@@ -190,23 +190,3 @@ func victims(agents []*agent, n int) []*agent {
 	rand.Shuffle(len(rest), func(i, j int) { rest[i], rest[j] = rest[j], rest[i] })
 	return rest[:n]
 }
-
-// verdicts counts the reports of failed members in all agents' logs.
-func (l *lab) verdicts() (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	sum := 0
-	logs := map[string]bool{} // a restarted agent appends to the same log
-	for _, a := range l.agents {
-		if logs[a.logFile] {
-			continue
-		}
-		logs[a.logFile] = true
-		n, err := a.verdicts()
-		if err != nil {
-			return 0, err
-		}
-		sum += n
-	}
-	return sum, nil
-}

@@ -336,7 +336,7 @@ func (t *table) massLines(sizes []int) [][]string {
 	for _, n := range sizes {
 		for _, r := range massRows {
 			if f := t.of[massRow(r.id, n)]; len(f) > 0 {
-				lines = append(lines, []string{strconv.Itoa(n), r.title, f["ours"].cell(r.unit), f["serf"].cell(r.unit), ratio(r.unit, f["ours"], f["serf"])})
+				lines = append(lines, []string{strconv.Itoa(n), r.title, f["ours"].cell(r.unit), f["serf"].cell(r.unit), ratio(f["ours"], f["serf"])})
 			}
 		}
 	}

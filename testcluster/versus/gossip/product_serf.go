@@ -5,11 +5,9 @@ package main
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"time"
 

@@ -151,11 +151,6 @@ func noneAlive(agents ...*agent) condition {
 	}}
 }
 
-// hasLeft says that a is shown as one that said goodbye.
-func hasLeft(a *agent) condition {
-	return condition{a.Name, func(v view) bool { return v.state(a.Name, a.Host) == left }}
-}
-
 // state returns the state of the member of that name and address, "" when the
 // view has none. Of two, the living one counts.
 func (v view) state(name, host string) string {
