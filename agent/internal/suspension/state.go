@@ -43,5 +43,6 @@ func (s State) InForce() (out []api.Suspension) {
 // any handover.
 func (s State) Excuses(name string) bool {
 	r := s.Of(name)
-	return r.InForce(s.Now) || s.Now.Before(r.Until.Add(stall.Threshold))
+	endedJustNow := r.Stamp != 0 && s.Now.Before(r.Until.Add(stall.Threshold))
+	return r.InForce(s.Now) || endedJustNow
 }
