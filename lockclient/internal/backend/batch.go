@@ -156,7 +156,8 @@ func (s *Server) enqueue(calls ...*call) (bt *batch, alone bool) {
 func (s *Server) admit(l lane, now time.Time) int {
 	queue := s.queues[l]
 	if l == ordinaryLane {
-		if s.gatherers > 0 {
+		isDown := s.outage.current.Load() != nil // a further batch would only fail twice, see lacksConnection
+		if s.gatherers > 0 || isDown && len(s.overlap.inFlight) > 0 {
 			return 0
 		}
 		return s.overlap.admit(queue, now, time.Duration(s.b.lastRoundTrip.Load()))
