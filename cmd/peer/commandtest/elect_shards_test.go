@@ -47,6 +47,9 @@ func newElectionCluster(t *testing.T, hosts ...string) *electionCluster {
 	e := &electionCluster{t, testredis.StartAny(t), map[string]*agent.Agent{}, t.TempDir()}
 	for _, host := range hosts {
 		e.startAgent(host, "")
+		testenv.Eventually(t, host+" has compared its Redis with that of the others", func() bool {
+			return !e.agents[host].Status(t.Context()).Locks.Backend.Uncompared
+		})
 	}
 	t.Cleanup(func() {
 		if twice, err := os.ReadFile(filepath.Join(e.dir, "twice")); err == nil {
