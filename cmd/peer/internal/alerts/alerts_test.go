@@ -24,6 +24,7 @@ type site struct {
 	suspended []string
 	jobs      []api.Job
 	isDown    map[string]bool // agents
+	cIsBackAt time.Time       // until then, all hosts see the problem member/c
 	redisDown bool
 	mailerErr error
 }
@@ -53,6 +54,9 @@ func (a fakeAgent) Alerts(context.Context) (api.Alerts, error) {
 		}
 	}
 	keys := append(a.problems[""], a.problems[a.host]...)
+	if time.Now().Before(a.cIsBackAt) {
+		keys = append(keys, "member/c")
+	}
 	if a.redisDown {
 		keys = []string{"redis/" + a.host}
 	}
@@ -158,8 +162,7 @@ func TestJobIsNotResolvedWithoutARun(t *testing.T) {
 
 func TestBriefProblemsAndRebootsSendNothing(t *testing.T) {
 	withSite(t, func(s *site) {
-		s.problems[""] = []string{"member/c"}
-		time.AfterFunc(29*time.Second, func() { s.problems[""] = nil })
+		s.cIsBackAt = time.Now().Add(29 * time.Second)
 		s.expect("after a brief failure", "")
 		s.rebooting = []string{"c"}
 		s.problems[""] = []string{"warning/redis_no_failover"}
