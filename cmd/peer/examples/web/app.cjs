@@ -2,6 +2,7 @@
 
 const { once } = require("node:events");
 const fs = require("node:fs");
+const net = require("node:net");
 const { setTimeout: sleep } = require("node:timers/promises");
 const { Agent, LockTimeout, PeerError } = require("@peerhq/client");
 const express = require("express");
@@ -126,7 +127,9 @@ async function main() {
 
   await announcement.close();
   await sleep(1000); // keep serving until callers on other hosts know
-  server.close();
+  // Unlike server.close(), this spares a new connection whose request has not arrived yet.
+  net.Server.prototype.close.call(server);
+  setTimeout(() => server.closeIdleConnections(), 1000);
   await Promise.race([once(server, "close"), sleep(STOP_DEADLINE)]);
   // pm2 may just have passed this worker a connection, which would hang if the worker exited before returning it.
   await sleep(500);

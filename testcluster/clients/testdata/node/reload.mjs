@@ -1,10 +1,10 @@
 // Reloads the manual's server under pm2, while calling it and watching its instance. Each request
-// takes a second.
+// takes a second, and is sent a moment after its connection has opened, as on a slow network.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
-import { get } from "node:http";
+import { request } from "node:http";
 import { text } from "node:stream/consumers";
 import { setTimeout as sleep } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -21,7 +21,9 @@ const change = watch.next();
 const workers = new Set();
 async function call() {
   const { address } = await agent.next("web");
-  const [response] = await once(get(`http://${address}/`, { agent: false }), "response");
+  const pending = request(`http://${address}/`, { agent: false });
+  setTimeout(() => pending.end(), 150);
+  const [response] = await once(pending, "response");
   workers.add(await text(response));
 }
 
