@@ -25,28 +25,18 @@ func startHeartbeat(t *testing.T, w locktest.Env, p *fakePrimary, commandStats s
 	return c
 }
 
-// coverSyncs does what a client of v0.16.0 does with full syncs while the heartbeat is confirmed.
-func coverSyncs(t *testing.T, w locktest.Env, p *fakePrimary) {
-	var syncs int
-	p.change(func() { syncs = p.fullSyncs })
-	record := w.Admin().Get(t.Context(), "peer:term").Val()
-	w.Admin().Set(t.Context(), "peer:term:notes", fmt.Sprintf("%s||%d|%[2]d|0", record, syncs), 0)
-}
-
 // Sentinel replaces the primary and chooses it again while its heartbeat is still confirmed. The remaining
 // replica returns by a full sync.
 func TestPrimaryThatIsPromotedAgainWaitsAlthoughItHasAHeartbeat(t *testing.T) {
 	for name, tt := range map[string]struct {
 		before, after string        // INFO commandstats
 		syncAfter     time.Duration // from the promotion
-		oldClient     bool          // a client of v0.16.0 is the first to see the sync
 	}{
-		"by SLAVEOF":                   {after: callsOf("slaveof", 1)},
-		"by REPLICAOF":                 {before: callsOf("slaveof", 1), after: callsOf("slaveof", 1) + callsOf("replicaof", 1)},
-		"for the second time":          {before: callsOf("slaveof", 1), after: callsOf("slaveof", 2)},
-		"after CONFIG RESETSTAT":       {before: callsOf("slaveof", 2), after: callsOf("slaveof", 1)},
-		"a check precedes the sync":    {after: callsOf("slaveof", 1), syncAfter: 3 * time.Second},
-		"v0.16.0 has covered the sync": {after: callsOf("slaveof", 1), oldClient: true},
+		"by SLAVEOF":                {after: callsOf("slaveof", 1)},
+		"by REPLICAOF":              {before: callsOf("slaveof", 1), after: callsOf("slaveof", 1) + callsOf("replicaof", 1)},
+		"for the second time":       {before: callsOf("slaveof", 1), after: callsOf("slaveof", 2)},
+		"after CONFIG RESETSTAT":    {before: callsOf("slaveof", 2), after: callsOf("slaveof", 1)},
+		"a check precedes the sync": {after: callsOf("slaveof", 1), syncAfter: 3 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withPrimary(t, func(t *testing.T, w locktest.Env, p *fakePrimary) {
@@ -60,9 +50,6 @@ func TestPrimaryThatIsPromotedAgainWaitsAlthoughItHasAHeartbeat(t *testing.T) {
 					p.replicas = 1
 					p.fullSyncs++
 				})
-				if tt.oldClient {
-					coverSyncs(t, w, p)
-				}
 				if _, err := c.TryAcquire(t.Context(), "second"); causeOf(err) != lockclient.CauseNewPrimary {
 					t.Errorf("TryAcquire = %v, want a pause", err)
 				}
@@ -71,13 +58,14 @@ func TestPrimaryThatIsPromotedAgainWaitsAlthoughItHasAHeartbeat(t *testing.T) {
 	}
 }
 
-// A client of v0.16.0 has begun the term, so the stored count is still that of the previous primary.
+// The stored count is still that of the previous primary.
 func TestPromotionsOfAnotherServerDoNotCount(t *testing.T) {
 	withPrimary(t, func(t *testing.T, w locktest.Env, p *fakePrimary) {
 		c := startHeartbeat(t, w, p, callsOf("slaveof", 1))
 		w.Admin().Set(t.Context(), "peer:term:promotions", "f00d|2|9", 0)
 		p.change(func() {
 			p.commandStats = callsOf("slaveof", 2)
+			p.replicas = 1
 			p.fullSyncs++
 		})
 		if err := takeFreeLock(t, c); causeOf(err) != lockclient.CauseNewPrimary {
@@ -92,6 +80,7 @@ func TestPauseAfterASecondPromotionRunsOutWithoutARequest(t *testing.T) {
 		c := startHeartbeat(t, w, p, "")
 		p.change(func() {
 			p.commandStats = callsOf("slaveof", 1)
+			p.replicas = 1
 			p.fullSyncs++
 		})
 		time.Sleep(w.TTL + 3*time.Second) // the pause, and the check that begins it

@@ -46,7 +46,6 @@ type trioServer struct {
 	fullSyncs int8 // full syncs that no review has covered, at most 2
 	leased    bool // a heartbeat has been confirmed recently
 	promoted  bool // Sentinel has chosen it again during that lease, and no client has reviewed that
-	covered   bool // the lease has covered a full sync since that promotion
 }
 
 // A trioReply grants or renews the lock, and has not reached its client yet.
@@ -93,7 +92,6 @@ const (
 	flawOldSnapshot        trioFlaw = "a replica returns to a replaced primary without a full sync"
 	flawQuickReturn        trioFlaw = "a replica returns to a replaced primary during its lease, without a promotion"
 	flawUncountedPromotion trioFlaw = "a heartbeat is trusted after a promotion"
-	flawTrustedNotes       trioFlaw = "a promotion ends the lease, but never the term"
 	flawEarlyHeartbeat     trioFlaw = "a heartbeat is confirmed before the review"
 )
 
@@ -295,13 +293,12 @@ func (m *trioSearch) replicate(s *trioState, v int8) bool {
 
 // beginFullSync counts a full sync at the server v. The count that follows each WAIT there will refuse its
 // grant. A renewal needs no such check: its client stops before a successor's pause is over.
-//
-// A lease covers the sync even after a promotion, because a client of v0.16.0 may be the first to see it.
 func (m *trioSearch) beginFullSync(s *trioState, v int8) {
 	server := &s.servers[v]
-	server.covered = server.promoted
 	s.transfer.synced = s.transfer.synced || s.transfer.isOldPrimary(v)
-	if server.termAge == noRecord || server.leased || m.flaw == flawNoReview {
+	promotionCounts := server.promoted && m.flaw != flawUncountedPromotion
+	covered := server.leased && !promotionCounts
+	if server.termAge == noRecord || covered || m.flaw == flawNoReview {
 		return
 	}
 	server.fullSyncs = min(server.fullSyncs+1, 2)
@@ -361,14 +358,11 @@ func (m *trioSearch) review(s *trioState, v int8) bool {
 	return true
 }
 
-// reviewPromotion ends the lease of the server v, and also its term if the lease has covered a sync.
+// reviewPromotion ends the lease of the server v.
 func (m *trioSearch) reviewPromotion(s *trioState, v int8) bool {
 	server := &s.servers[v]
 	if !server.promoted || m.flaw == flawUncountedPromotion {
 		return false
-	}
-	if server.covered && m.flaw != flawTrustedNotes {
-		server.termAge = noRecord
 	}
 	server.endLease()
 	return true
@@ -377,7 +371,6 @@ func (m *trioSearch) reviewPromotion(s *trioState, v int8) bool {
 func (v *trioServer) endLease() {
 	v.leased = false
 	v.promoted = false
-	v.covered = false
 }
 
 // receive gives client its confirmed reply, and checks the promise.
@@ -602,7 +595,7 @@ func TestMajorityModelHoldsWithAReplicaThatKeepsSyncing(t *testing.T) {
 		t.Errorf("a grant outlasted a failed sync: %v, Sentinel switched back during a lease: %v; want both, or the search proves nothing",
 			m.outlasted, m.switchedBack)
 	}
-	for _, flaw := range []trioFlaw{flawQuickReturn, flawEarlyHeartbeat, flawUncountedPromotion, flawTrustedNotes} {
+	for _, flaw := range []trioFlaw{flawQuickReturn, flawEarlyHeartbeat, flawUncountedPromotion} {
 		m := searchTrio(budget, flaw)
 		t.Logf("if %s: %v", flaw, m)
 		if m.violation != "two holders overlap" {

@@ -35,13 +35,6 @@ local function end_term()
   prolong_heartbeat()
 end
 
--- A client of v0.16.0 keeps trusting the heartbeat after a promotion, and may have covered the sync of a
--- returning replica. So the notes count only if there has been no sync that it could have covered.
-local function review_promotion()
-  if began and syncs ~= syncs_at_last_count then return end_term() end
-  restart_heartbeat()
-end
-
 local function review_term()
   if leased then
     prolong_heartbeat()

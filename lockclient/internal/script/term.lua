@@ -36,10 +36,10 @@ end
 
 if action ~= 'read' then
   if promoted then
-    review_promotion()
+    restart_heartbeat()
     promoted = false
   end
-  if began and not notes then -- a client of v0.14.0 has stored the record
+  if began and not notes then -- an earlier release may have stored the record alone
     write_notes(syncs, syncs, 0)
   elseif began and must_stay > 0 and syncs ~= notes.covered then
     review_term()
