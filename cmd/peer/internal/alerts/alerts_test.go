@@ -143,6 +143,18 @@ func TestSuspendedElectionIsNotResolved(t *testing.T) {
 	})
 }
 
+// An operator suspends a failed job, repairs it and runs it by hand, all between two calls.
+func TestSuspendedJobIsResolvedByARunByHand(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.problems[""] = []string{"job/backup"}
+		s.expect("after the failure", "PROBLEM job/backup")
+		s.problems[""] = nil
+		s.suspended = []string{"job/backup"}
+		s.jobs = []api.Job{{Name: "backup", LastRun: successAt(time.Now()), Suspension: &api.Suspension{}}}
+		s.expect("after the run by hand", "RESOLVED job/backup")
+	})
+}
+
 func TestJobIsNotResolvedWithoutARun(t *testing.T) {
 	for name, jobs := range map[string][]api.Job{
 		"forgotten": nil,

@@ -140,13 +140,14 @@ func withJobEnd(c change, jobs []api.Job) change {
 	name := c.alert.Subject
 	i := slices.IndexFunc(jobs, func(job api.Job) bool { return job.Name == name })
 	switch {
+	case i >= 0 && hasSucceededSince(jobs[i], c.alert.Since):
+		c.verb = resolved
+		c.alert.Text = "the job " + name + " has succeeded on " + jobs[i].LastRun.Node
 	case i >= 0 && jobs[i].Suspension != nil:
 		c.verb = notice
 		c.alert.Text = "the job " + name + " is suspended: " + describe.Suspension(*jobs[i].Suspension, time.Now())
 	case i >= 0 && jobs[i].Running != nil:
 		c.alert.Text = "the job " + name + " is running on " + jobs[i].Running.Node
-	case i >= 0 && hasSucceededSince(jobs[i], c.alert.Since):
-		c.alert.Text = "the job " + name + " has succeeded on " + jobs[i].LastRun.Node
 	case i >= 0 && jobs[i].NextDue != nil:
 		c.verb = notice
 		c.alert.Text = "the job " + name + " has not succeeded since, but its next run is now due " + describe.DueTime(*jobs[i].NextDue, time.Now())
