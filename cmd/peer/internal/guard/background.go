@@ -52,7 +52,7 @@ func (s *supervisor) nameUnfinished() string {
 	if !subreaper && s.groupsAreRunning() {
 		return "its process group"
 	}
-	return nameProcesses(s.unfinished())
+	return nameProcesses(slices.DeleteFunc(currentDescendants(), s.isDaemonOrDying))
 }
 
 // currentDescendants scans /proc only if the kernel does not list the descendants.
@@ -63,11 +63,9 @@ func currentDescendants() []process {
 	return descendants(0)
 }
 
-func (s *supervisor) unfinished() []process {
-	return slices.DeleteFunc(currentDescendants(), func(p process) bool {
-		isDaemon := !s.ownsGroup(p.group) && !s.sessions.endsWithCommand(p.session)
-		return isDaemon || p.dying
-	})
+func (s *supervisor) isDaemonOrDying(p process) bool {
+	isDaemon := !s.ownsGroup(p.group) && !s.sessions.endsWithCommand(p.session)
+	return isDaemon || p.dying
 }
 
 // loginCaches maps each program that only saves a later login to the argument that shows this use. Such
@@ -83,15 +81,19 @@ func isLoginCache(args []string) bool {
 	return isListed && (sign == "" || slices.Contains(args, sign))
 }
 
-// stopLoginCaches sends TERM to the login caches once no work is left that may need them.
-func (s *supervisor) stopLoginCaches() {
-	left := s.unfinished()
-	if slices.ContainsFunc(left, func(p process) bool { return !isLoginCache(argumentsOf(p.pid)) }) {
-		return
+// onlyLoginCachesIn reports whether tree has a login cache, and otherwise only daemons. The caches then
+// stay like daemons, because another ssh may be using the connection.
+func (s *supervisor) onlyLoginCachesIn(tree []process) bool {
+	if slices.ContainsFunc(tree, s.sessions.undecided) {
+		return false
 	}
-	for _, p := range left {
-		_ = syscall.Kill(p.pid, syscall.SIGTERM)
-	}
+	left := slices.DeleteFunc(tree, s.isDaemonOrDying)
+	return len(left) > 0 && !slices.ContainsFunc(left, func(p process) bool { return !isLoginCache(argumentsOf(p.pid)) })
+}
+
+// lookForWork sets onlyLoginCaches. A scan confirms the kernel's list, which can miss a process that is starting.
+func (s *supervisor) lookForWork() {
+	s.onlyLoginCaches = s.onlyLoginCachesIn(currentDescendants()) && s.onlyLoginCachesIn(descendants(0))
 }
 
 // cleanUp stops what the command has left.

@@ -91,20 +91,22 @@ func TestBackgroundWorkOfAKilledCommandIsStoppedAtOnce(t *testing.T) {
 	}
 }
 
-// The imitation of each program outlasts the task, which needs it.
-func TestLoginCachesAreStoppedSilentlyOnceTheWorkIsDone(t *testing.T) {
+// The guard waits for a task in the background, but not for the imitation of each program. Another ssh may be using it.
+func TestLoginCachesAreNeitherAwaitedNorStopped(t *testing.T) {
 	t.Parallel()
 	for program, argument := range map[string]string{"ssh": "-W", "git": "credential-cache--daemon"} {
 		t.Run(program, func(t *testing.T) {
 			t.Parallel()
-			script := fmt.Sprintf(`ln -s /bin/sh $D/%[1]s; mkfifo $D/idle
+			script := fmt.Sprintf(`exec >/dev/null 2>&1; ln -s /bin/sh $D/%[1]s; mkfifo $D/idle
 				$D/%[1]s -c 'echo $$ >$D/cache; read line <$D/idle' %[2]s &
 				until test -s $D/cache; do sleep 0.01; done
 				{ sleep 0.3; grep -q %[1]s /proc/$(cat $D/cache)/cmdline && echo >$D/finished; } &`, program, argument)
 			g, dir := startWithBackgroundWait(t, script, time.Hour)
+			cache := pidIn(t, dir+"/cache")
+			t.Cleanup(func() { _ = syscall.Kill(cache, syscall.SIGKILL) })
 			r := result(t, g)
-			if _, err := os.Stat(dir + "/finished"); r != (guard.Result{}) || err != nil || alive(pidIn(t, dir+"/cache")) {
-				t.Errorf("Result = %+v, the task's file: %v; want a plain success, the file, and no cache left", r, err)
+			if _, err := os.Stat(dir + "/finished"); r != (guard.Result{}) || err != nil || !alive(cache) {
+				t.Errorf("Result = %+v, the task's file: %v, the cache runs: %v; want a plain success, the file, and true", r, err, alive(cache))
 			}
 		})
 	}

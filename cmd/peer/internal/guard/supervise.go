@@ -100,6 +100,7 @@ type supervisor struct {
 
 	askedToStop     bool  // TERM or INT was forwarded to the command
 	backgroundUntil int64 // when the wait for the command's background processes ends, or 0 outside that wait
+	onlyLoginCaches bool  // that wait has found no work, and so has ended
 }
 
 // childStatus is a result of wait4.
@@ -483,7 +484,7 @@ func (s *supervisor) checkDeadlines() {
 		s.cleanUp()
 	}
 	if s.awaitsBackground() {
-		s.searchUntilDeadline(s.stopLoginCaches)
+		s.searchUntilDeadline(s.lookForWork)
 	}
 	if (s.isStopping() || s.cleaningUp) && now >= min(s.killAt, s.deadline) {
 		if s.isStopping() && s.sparesDaemons() { // after KILL, a cleanup under su -c would look like a daemon
@@ -545,7 +546,7 @@ func (s *supervisor) commandGone() bool {
 	case s.stopDaemons && subreaper:
 		return false
 	}
-	return s.onlyDaemonsLeft()
+	return s.onlyLoginCaches || s.onlyDaemonsLeft()
 }
 
 func (s *supervisor) sendReport(r report) { _ = s.reports.Encode(r) }
