@@ -328,3 +328,18 @@ type agentWithMetrics struct {
 	fullAgent
 	prometheus.Gatherer
 }
+
+// A job may be named after a directory, so "/" must reach the handler of every route with a name.
+func TestEveryNamedRouteAcceptsASlashAsTheName(t *testing.T) {
+	e := startServer(t, newFakeAgent())
+	for pattern := range httpapi.RouteLevels() {
+		path, isGet := strings.CutPrefix(pattern, "GET ")
+		if !isGet || !strings.HasPrefix(path, "/v1/") || !strings.Contains(path, "{name}") {
+			continue
+		}
+		got := e.do(e.local, "GET", strings.Replace(path, "{name}", "%2F", 1), "")
+		if strings.Contains(string(got.body), "there is no /v1/") {
+			t.Errorf("%s with the name / has no route: %s", pattern, got.body)
+		}
+	}
+}

@@ -103,14 +103,14 @@ func (ro *router) fixForUnknownPath(p string) string {
 const slashPlaceholder = "\x00/"
 
 // namedResourcePath matches the paths whose third segment is the name of a resource.
-var namedResourcePath = regexp.MustCompile(`^/v1/(locks|services|members|elections|shards)/`)
+var namedResourcePath = regexp.MustCompile(`^/v1/(locks|services|members|elections|shards|history|jobs|suspensions|alerts)/`)
 
 // escapeNameSegments escapes the segments ".", ".." and "%2F" in a path that matches
 // namedResourcePath, where they are resource names. Not all clients escape dots, and the mux would
 // resolve unescaped ones as relative path elements.
 func escapeNameSegments(u *url.URL) {
 	escaped := u.EscapedPath()
-	if !namedResourcePath.MatchString(escaped) {
+	if !strings.ContainsAny(escaped, ".%") || !namedResourcePath.MatchString(escaped) {
 		return
 	}
 	segments := strings.Split(escaped, "/")
