@@ -141,7 +141,7 @@ func (run *Run) Submit() {
 // Flush makes one attempt to write the final report, and waits for the result. It returns false if
 // the report still has to be written. Call it between End and Submit. run may be nil.
 func (run *Run) Flush(ctx context.Context) bool {
-	if run == nil {
+	if run == nil || run.flushed {
 		return true
 	}
 	err := run.write(ctx, run.finalReport)

@@ -45,6 +45,8 @@ type stage struct {
 	lockErr error
 	result  guard.Result
 	report  api.RunReport
+
+	reportAtRelease api.RunReport
 }
 
 func newStage(role api.Role) *stage {
@@ -80,6 +82,9 @@ func (s *stage) commandEnds(r guard.Result) {
 
 func (s *stage) Release(locker.Hold) error {
 	s.note("release")
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.reportAtRelease = s.report
 	return nil
 }
 
@@ -322,6 +327,33 @@ func (s *stage) check(t *testing.T, err error, steps string, code int, report st
 	r := s.report
 	if got := strings.TrimSpace(fmt.Sprintln(r.Kind, r.Outcome, r.ExitCode, r.Reason, r.StopCause)); got != report {
 		t.Errorf("the history has %q, want %q", got, report)
+	}
+}
+
+// An agent that found the lock free before the run's end was written would send a false alert.
+func TestEndOfAWatchedJobIsWrittenBeforeTheRelease(t *testing.T) {
+	for name, tt := range map[string]struct {
+		role   api.Role
+		expect string
+		want   api.RunOutcome
+	}{
+		"peer job":           {api.RoleJob, "never", api.RunExited},
+		"peer lock --expect": {api.RoleWork, "1h", api.RunExited},
+		"an unwatched lock":  {api.RoleWork, "never", ""},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newStage(tt.role)
+			var err error
+			if s.attempt.spec.Expect, err = schedule.Parse(tt.expect); err != nil {
+				t.Fatal(err)
+			}
+			close(s.done)
+			err = s.attempt.Run(t.Context(), stageHold{s: s}, Control{})
+			s.check(t, err, "release, dismiss", exit.OK, "job exited 0")
+			if got := s.reportAtRelease.Outcome; got != tt.want {
+				t.Errorf("%s: at the release, the history has the outcome %q, want %q", name, got, tt.want)
+			}
+		})
 	}
 }
 

@@ -147,6 +147,7 @@ func (a *Attempt) releaseAfterRun(ctx context.Context, held locker.Hold, run *re
 	if a.isShard() {
 		return nil
 	}
+	a.reportWatchedEnd(run)
 	err := a.locks.Release(held)
 	if le, ok := errors.AsType[*lockclient.LostError](err); ok {
 		return exit.WithCode(exit.LockLost, fmt.Errorf("%s: %w; COMMAND had already exited", a.spec.Out.Name, le))
