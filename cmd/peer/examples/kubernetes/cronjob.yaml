@@ -22,7 +22,7 @@ spec:
           containers:
             - name: job
               image: app
-              # Give each job its own name in place of nightly, or all but the first are skipped.
+              # Give each job its own name in place of nightly, or the jobs keep each other from running.
               # With --at-least, `kubectl create job --from` can run the job again on the same day.
               command: [peer, job, --at-least=10m, --at-most=6h, --expect=26h, nightly, --]
               args: [echo, the job has run]

@@ -230,10 +230,19 @@ func (s *start) decideHeld(v view, hold api.LockHold) decision {
 	case holder != nil && holder.Outcome != api.RunRunning && (s.hasDue() || holder.Attempt == 0): // its release is on the way
 		return soon
 	}
-	if other := s.otherHolder(hold, holder); other != "" {
+	if other := s.otherHolder(hold, holder); other != "" && !s.isEarlierRun(v, holder) {
 		return s.nameClash(other, true)
 	}
 	return skipBecause("%s is held by %s", s.name, describeHolder(hold))
+}
+
+// isEarlierRun reports whether holder, which may be nil, runs an earlier time of the start's schedule. Its command may
+// differ because of a deploy. Two jobs with one name and schedule are noticed when they start together.
+func (s *start) isEarlierRun(v view, holder *api.JobRun) bool {
+	if holder == nil || holder.Due.IsZero() || v.Record == nil {
+		return false
+	}
+	return holder.Due.Before(s.due.Time) && v.Record.Schedule == s.schedule.Cron()
 }
 
 // decideKept decides for a lock that only the --at-least of a finished run keeps. holder may be nil.
@@ -295,9 +304,9 @@ func (s *start) headStartOfOthers(record *api.JobRecord) time.Duration {
 }
 
 func (s *start) nameClash(other string, isRunning bool) decision {
-	fix := "give each job its own name"
+	fix := "ignore this while you deploy a change to the command, and otherwise give each job its own name"
 	if !isRunning {
-		fix += "; that run has ended, so " + s.howToRepeat()
+		fix += "; that run has ended, so if it was another job, " + s.howToRepeat()
 	}
 	return failBecause("%s has taken the name %s; %s", other, s.name, fix)
 }

@@ -69,6 +69,9 @@ func TestStartRunsSkipsWaitsOrFails(t *testing.T) {
 	inBerlin := changed(good, func(r *api.JobRun) { r.Due, r.Next = r.Due.Add(-time.Hour), r.Next.Add(-time.Hour) })
 	edited := after(inBerlin)
 	edited.Record.Schedule = "CRON_TZ=UTC 0 2 * * *"
+	beforeDeploy := lastNight(changed(running, func(r *api.JobRun) { r.Command = commandOf([]string{"old-dump"}, 0, "b") }))
+	otherJob := held(after(beforeDeploy), api.RoleJob, 24*time.Hour)
+	otherJob.Record.Schedule = "CRON_TZ=UTC 0 3 * * 1"
 	unscheduled := func(r *api.JobRun) { r.Due = time.Time{} }
 	for name, tt := range map[string]struct {
 		view view
@@ -94,6 +97,8 @@ func TestStartRunsSkipsWaitsOrFails(t *testing.T) {
 		"another user has the name on this host":   {after(changed(runOn("a", api.RunExited, 0), func(r *api.JobRun) { r.Command.UID = 33 })), 0, fail, "uid 33"},
 		"a host could not start its program":       {after(changed(failed, func(r *api.JobRun) { r.Attempt = 0 })), 0, run, ""},
 		"last night's run is still going":          {held(after(lastNight(running)), api.RoleJob, 24*time.Hour), 0, skip, "is held by b"},
+		"last night's run has the old command":     {held(after(beforeDeploy), api.RoleJob, 24*time.Hour), 0, skip, "is held by b"},
+		"a job with another schedule is running":   {otherJob, 0, fail, "another command on b"},
 		"last night's run is about to release":     {held(after(lastNight(good)), api.RoleJob, 24*time.Hour), 0, wait, ""},
 		"a job's grant is not recorded yet":        {held(after(), api.RoleJob, time.Minute), 0, wait, ""},
 		"an unrecorded job has been renewed":       {held(after(), api.RoleJob, time.Hour), 0, skip, ""},
