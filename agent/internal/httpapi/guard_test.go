@@ -221,7 +221,7 @@ func TestTokenIsRequiredOverTCPButNotOnSocket(t *testing.T) {
 	}
 }
 
-func TestEveryResponseHasSecurityHeaders(t *testing.T) {
+func TestEveryResponseToAReadHasSecurityHeaders(t *testing.T) {
 	e := startServer(t, newFakeAgent())
 	for _, target := range []string{"/", "/v1/status", "/livez", "/metrics", "/nope", "/v1/members?x=1", "/openapi.json"} {
 		for _, host := range []string{"localhost", "evil.example.net"} {
@@ -258,5 +258,13 @@ func TestEveryResponseHasSecurityHeaders(t *testing.T) {
 func TestStartFailsWithoutAListener(t *testing.T) {
 	if _, err := httpapi.Start(httpserver.Config{}, toAgent(newFakeAgent())); err == nil {
 		t.Error("Start without a listener succeeded, want an error")
+	}
+}
+
+func TestResponseToAWriteIsNeitherSniffedNorCached(t *testing.T) {
+	e := startServer(t, newFakeAgent())
+	h := e.do(e.local, "POST", "/v1/locks/demo", "{}").header
+	if h.Get("X-Content-Type-Options") != "nosniff" || h.Get("Cache-Control") != "no-store" {
+		t.Errorf("the headers of the response to a POST = %v, want nosniff and no-store", h)
 	}
 }

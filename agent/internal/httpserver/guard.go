@@ -59,7 +59,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	}()
 	defer s.recoverPanic(rec, r)
 
-	s.setHeaders(w.Header())
+	s.setHeaders(w.Header(), r.Method)
 	if !c.pooled {
 		w.Header().Set("Connection", "close")
 	}
@@ -88,13 +88,18 @@ func (s *Server) ServeAs(w http.ResponseWriter, r *http.Request, caller access.C
 	s.handle(w, r.WithContext(connContext(r.Context(), c)))
 }
 
-func (s *Server) setHeaders(h http.Header) {
+// setHeaders sets the common headers. The response to a write is never a page, and no page can embed it. So it
+// goes without the headers that protect pages, which the agent would write and its client parse twice for each lock.
+func (s *Server) setHeaders(h http.Header, method string) {
 	h.Set("Server", strings.TrimSuffix("peer/"+s.cfg.Version, "/"))
 	h.Set("Cache-Control", "no-store")
+	h.Set("X-Content-Type-Options", "nosniff")
+	if !IsSafeMethod(method) {
+		return
+	}
 	h.Set("Content-Security-Policy", contentSecurityPolicy)
 	h.Set("Cross-Origin-Resource-Policy", "same-origin")
 	h.Set("Referrer-Policy", "no-referrer")
-	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("X-Frame-Options", "DENY")
 }
 
@@ -138,26 +143,31 @@ func (s *Server) bufferBody(w http.ResponseWriter, r *http.Request, limit int64)
 	// The deadline also applies when net/http discards a rejected body. Every connection here
 	// supports deadlines, so there is no error.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(bodyTimeout))
-	tooLarge := api.KindTooLarge.Problem(fmt.Sprintf("the body has more than %d bytes", limit), "send less in one request")
 	if IsSafeMethod(r.Method) {
 		limit = 0
-		tooLarge = api.KindBadRequest.Problem(fmt.Sprintf("a %s request must not have a body", r.Method), "send parameters in the query")
 	}
 	if r.ContentLength > limit {
-		return nil, tooLarge
+		return nil, tooLargeProblem(r.Method, limit)
 	}
 	raw, err := s.readBody(r, http.MaxBytesReader(w, r.Body, limit))
-	if errors.As(err, new(*api.Problem)) {
+	if _, ok := errors.AsType[*api.Problem](err); ok {
 		return nil, err
 	}
-	if errors.As(err, new(*http.MaxBytesError)) {
-		return nil, tooLarge
+	if _, ok := errors.AsType[*http.MaxBytesError](err); ok {
+		return nil, tooLargeProblem(r.Method, limit)
 	}
 	if err != nil {
 		return nil, api.KindBadRequest.Problem(fmt.Sprintf("the body did not arrive: %v", err), "send the whole body within 10 s")
 	}
 	r.Body = io.NopCloser(bytes.NewReader(raw))
 	return raw, nil
+}
+
+func tooLargeProblem(method string, limit int64) error {
+	if IsSafeMethod(method) {
+		return api.KindBadRequest.Problem(fmt.Sprintf("a %s request must not have a body", method), "send parameters in the query")
+	}
+	return api.KindTooLarge.Problem(fmt.Sprintf("the body has more than %d bytes", limit), "send less in one request")
 }
 
 // readBody reads body, the body of r. Reading beyond smallBody takes a slot in s.largeBodies, so that
@@ -207,9 +217,12 @@ func (s *Server) tokenOf(r *http.Request) string {
 // isToken reports whether given is the agent's token. It compares hashes, so that
 // the time it takes does not reveal the token's length.
 func (p *compiledPolicy) isToken(given string) bool {
+	if given == "" {
+		return false
+	}
 	want := sha256.Sum256(p.token)
 	got := sha256.Sum256([]byte(given))
-	return len(p.token) > 0 && subtle.ConstantTimeCompare(want[:], got[:]) == 1
+	return subtle.ConstantTimeCompare(want[:], got[:]) == 1
 }
 
 // unauthorized sets the authentication challenges on w, and returns the 401 problem for a request
