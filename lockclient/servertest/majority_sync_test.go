@@ -151,11 +151,17 @@ func TestMajorityDistrustsTheHeartbeatAfterAPromotion(t *testing.T) {
 	client := a.localClient(connections[0], outlastingTTL)
 	a.skipPause()
 	wantCause(t, "a free lock before the backups", takeAndRelease(t, client), granted)
-	// A check of the term between the two backups would rightly find each of them harmless.
-	a.server.Do("CLIENT", "PAUSE", time.Minute.Milliseconds(), "WRITE")
-	backUp(t, a.server)
-	backUp(t, a.server)
-	a.server.Do("CLIENT", "UNPAUSE")
+	// A check of the term between these steps would rightly find each of them harmless.
+	backUpTwiceAfter := func(promotion string) {
+		a.server.Do("CLIENT", "PAUSE", time.Minute.Milliseconds(), "WRITE")
+		if promotion != "" {
+			a.server.Do(promotion, "NO", "ONE")
+		}
+		backUp(t, a.server)
+		backUp(t, a.server)
+		a.server.Do("CLIENT", "UNPAUSE")
+	}
+	backUpTwiceAfter("")
 	wantCause(t, "a free lock after two backups", takeAndRelease(t, client), lockclient.CauseNewPrimary)
 	for _, command := range []string{"SLAVEOF", "REPLICAOF"} {
 		a.skipPause()
@@ -163,8 +169,10 @@ func TestMajorityDistrustsTheHeartbeatAfterAPromotion(t *testing.T) {
 		awaitServers(t, "the heartbeat is confirmed", func() bool {
 			return !strings.HasSuffix(a.admin.Get(t.Context(), "peer:term:heartbeat").Val(), "|0")
 		})
-		backUp(t, a.server)
-		a.server.Do(command, "NO", "ONE")
+		awaitServers(t, "the backdated record has notes", func() bool {
+			return strings.HasPrefix(a.admin.Get(t.Context(), "peer:term:notes").Val(), a.admin.Get(t.Context(), "peer:term").Val())
+		})
+		backUpTwiceAfter(command)
 		wantCause(t, "a free lock after "+command, takeAndRelease(t, client), lockclient.CauseNewPrimary)
 	}
 }
