@@ -61,6 +61,9 @@ const (
 	recordPoll = 50 * time.Millisecond
 	// oldRecordDelay is how long a holder of v0.18.0 gets for that. It has no role, so it may as well be a plain lock.
 	oldRecordDelay = time.Second
+	// endDelay is how long a run that has no end and no lock gets to record its end. After an outage, its host repeats the
+	// release first, and each of its three writes may follow a pause of a second.
+	endDelay = 5 * time.Second
 	// A start is long after its time if more than half of the interval has passed, within these bounds. The lower one
 	// allows for the minute by which systemd's timers may be late.
 	minLateness = 90 * time.Second
@@ -158,6 +161,8 @@ func (s *start) decideTaken(v view, taken api.JobRun, now time.Time) decision {
 		return decision{action: wait, pause: s.pollInterval()}
 	case awaitsOutcome && failed && taken.Attempt < s.attempts:
 		return s.decideRetry(v, taken, now)
+	case failed && taken.Outcome == api.RunRunning && now.Sub(s.failureFound) < endDelay:
+		return decision{action: wait, pause: s.pollInterval()}
 	case failed:
 		return s.failedRun(taken)
 	case s.isUnlisted(taken):

@@ -129,6 +129,26 @@ func delayOf(s *start, v view) time.Duration {
 	}
 }
 
+// Redis was down when the run ended, and its release has arrived before its end.
+func TestRunWithoutLockOrEndGetsAMomentToRecordItsSuccess(t *testing.T) {
+	s := nightly(t, "a", 0)
+	released := after(runOn("b", api.RunRunning, 0))
+	s.observe(released, s.began)
+	for _, tt := range []struct {
+		view  view
+		later time.Duration
+		want  action
+	}{
+		{released, 0, wait},
+		{after(runOn("b", api.RunExited, 0)), time.Second, skip},
+		{released, endDelay, fail},
+	} {
+		if got := s.decide(tt.view, s.began.Add(tt.later)); got.action != tt.want {
+			t.Errorf("after %v, the decision is %+v, want the action %d", tt.later, got, tt.want)
+		}
+	}
+}
+
 func TestHostsThatHaveFailedLetTheOthersGoFirst(t *testing.T) {
 	failedOn := func(node string) api.JobRun { return lastNight(runOn(node, api.RunExited, 1)) }
 	v := after(failedOn("older"), failedOn("mended"), failedOn("newer"), lastNight(runOn("mended", api.RunExited, 0)))
