@@ -104,7 +104,7 @@ func (c *Client) open() (err error) {
 	if c.store.Backend, err = backend.Open(cfg); err != nil {
 		return err
 	}
-	c.store.lifetime, c.store.cancel = context.WithCancel(context.Background())
+	c.store.lifetime, c.store.cancel = context.WithCancel(backend.Background())
 	c.requests.init(c)
 	c.renewer.c = c
 	c.renewer.Wake = c.renewer.renewDue

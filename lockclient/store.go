@@ -69,7 +69,7 @@ func (s *store) withdrawRequest(r *script.Request, atLeast time.Duration) <-chan
 func (s *store) withdrawConfirmed(r *script.Request, atLeast time.Duration, confirm func(context.Context) error) <-chan struct{} {
 	attempted := make(chan struct{})
 	s.tasks.Go(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), maxHang+r.TTL)
+		ctx, cancel := context.WithTimeout(backend.Background(), maxHang+r.TTL)
 		defer cancel()
 		// The Leave script, which dequeues or releases, must succeed twice. An acquisition that was
 		// sent on a broken connection may reach Redis after the first Leave, and queue r again.

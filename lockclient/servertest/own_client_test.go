@@ -57,8 +57,7 @@ func ExampleConfig_redis() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	// A command that shares a pipeline with others does not carry its caller's context. The first
-	// script has to be sent twice, and may then meet a ping, so send it before the traced calls.
+	// The first script has to be sent twice, so send it before the traced calls.
 	if _, err := locks.Inspect(context.Background(), "reports"); err != nil {
 		log.Fatal(err)
 	}

@@ -125,7 +125,7 @@ func Open(cfg Config) (*Backend, error) {
 		return nil, err
 	}
 	b := &Backend{cfg: cfg, rdb: cfg.Redis, servers: map[string]*Server{}}
-	b.lifetime, b.cancel = context.WithCancel(context.Background())
+	b.lifetime, b.cancel = context.WithCancel(Background())
 	b.Addr, _ = AddrAndDB(cfg.Redis, cfg.URL)
 	if b.Addr == "" {
 		b.Addr = "behind Config.Redis"

@@ -205,6 +205,9 @@ func (s *Server) nextBatch(l lane) *batch {
 			n = i
 		}
 	}
+	if s.b.cfg.Redis != nil {
+		n = apartFromLoneCaller(queue[:n])
+	}
 	bt := &batch{began: now, ctx: s.b.lifetime}
 	if len(queue) == 1 {
 		bt.calls = append(bt.oneCall[:0], queue[0])
@@ -413,9 +416,7 @@ func (s *Server) finishBatch(bt *batch, errs []error) *batch {
 	} else {
 		s.queues[l] = append(s.queues[l], later...)
 	}
-	// A later call may only be a ping. A batch with it would hide a lone caller's context from the hooks of a user-supplied client.
-	mayJoinLater := len(later) > 0 && s.b.cfg.Redis == nil
-	isShared := len(bt.calls) > 1 || mayJoinLater
+	isShared := len(bt.calls) > 1 || len(later) > 0
 	if l == ordinaryLane && isShared {
 		s.gather()
 	}
