@@ -89,7 +89,8 @@ func startWebSite(w *World, edits ...string) *webSite {
 	var apps []*webApp
 	var seeds []string
 	for i := range 3 {
-		n := w.Start(testcluster.Spec{Name: fmt.Sprint("web", i), Redis: true, Join: seeds})
+		// The recipes run in a PID namespace, where root is an operator only through its group.
+		n := w.Start(testcluster.Spec{Name: fmt.Sprint("web", i), Redis: true, Join: seeds, Env: []string{"PEER_ACCESS_OPERATOR_GROUP=0"}})
 		seeds = append(seeds, n.Addr())
 		apps = append(apps, startWebApp(w, n))
 	}
