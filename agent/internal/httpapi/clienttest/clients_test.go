@@ -55,7 +55,11 @@ func TestGeneratedClientsCanCallTheAgent(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := local.Acquire(t.Context(), "web", api.LockOptions{TTL: time.Hour}); err != nil {
+	lease, err := local.Acquire(t.Context(), "web", api.LockOptions{TTL: time.Hour})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := local.RecordRun(t.Context(), "web", api.RunReport{Lease: lease.Lease, ExpectMS: time.Hour.Milliseconds()}); err != nil {
 		t.Fatal(err)
 	}
 	campaign, err := local.Stand(t.Context(), "web", api.Candidacy{ID: "web", Shards: 2})
