@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
@@ -128,6 +129,11 @@ func TestRejectedHistoryWriteIsNotALockError(t *testing.T) {
 	server := locktest.StartRedis(t)
 	c := locktest.Started(t, lockclient.Config{URL: "redis://" + server.Addr})
 	report := lockclient.RunReport{Name: "job", Fence: locktest.Hold(t, c, "job", lockclient.WithTTL(time.Hour)).Fence()}
+	// A new client tests whether it can write, and would rightly report a full Redis.
+	testenv.Eventually(t, "the client has made its first ping and its first check", func() bool {
+		stats := c.Stats()
+		return stats.Latency > 0 && !stats.Term.Began.IsZero()
+	})
 	rdb := redis.NewClient(&redis.Options{Addr: server.Addr})
 	defer rdb.Close()
 	locktest.Must[string](t)(rdb.ConfigSet(t.Context(), "maxmemory", "1").Result())
