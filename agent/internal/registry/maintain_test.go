@@ -47,8 +47,12 @@ func runScenario(t *testing.T, s Service, steps string) {
 				r = openRegistryInBoot(t, boot, disk, fixed...)
 			case step == "reboot":
 				boot += "'"
-			case step == "omit-boot": // as v0.18.0 writes the file
-				err = disk.WriteFile(reportsFileName, []byte(strings.Replace(disk.file(reportsFileName), `"boot":"first",`, "", 1)))
+			case step == "version-1":
+				rest, ok := strings.CutPrefix(disk.file(reportsFileName), `{"schema":"peer.ttl-reports/v1","version":2,"node":"a","boot":"first",`)
+				if !ok {
+					t.Fatalf("reports.json is not in version 2: %s", rest)
+				}
+				err = disk.WriteFile(reportsFileName, []byte(`{"schema":"peer.ttl-reports/v1","node":"a",`+rest))
 			case step == "full":
 				disk.fail(syscall.ENOSPC)
 			case step == "free":
@@ -106,7 +110,7 @@ func TestHealthyTTLReportEndsWithItsBoot(t *testing.T) {
 	for _, steps := range []string{
 		"passing stop reboot start =critical stop start =critical passing stop start =passing",
 		"warning 1s crash reboot start =critical crash start =critical",
-		"passing stop omit-boot reboot start =passing",
+		"passing stop version-1 reboot start =passing",
 	} {
 		runScenario(t, s, steps)
 	}

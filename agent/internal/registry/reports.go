@@ -21,14 +21,17 @@ import (
 const (
 	reportsFileName      = "reports.json"
 	schemaReports        = "peer.ttl-reports/v1"
+	reportsVersion       = 2
 	reportsWriteInterval = 30 * time.Second
 )
 
-// storedReports is the content of reports.json.
+// storedReports is the content of reports.json. A new version may only add fields, so every release
+// reads every version, and a rollback keeps the reports. Version 1 lacks "version" and "boot".
 type storedReports struct {
 	Schema  string      `json:"schema"`
+	Version int         `json:"version"`
 	Node    string      `json:"node"`           // the name of the member that wrote the file
-	Boot    string      `json:"boot,omitempty"` // the kernel's boot id; optional, and ignored by releases that do not write it
+	Boot    string      `json:"boot,omitempty"` // the kernel's boot id, if the system has one
 	Reports []ttlReport `json:"reports"`
 }
 
@@ -97,7 +100,7 @@ func (f *reportFile) store(r *Registry, force bool) time.Duration {
 	if wait := reportsWriteInterval - time.Since(f.lastAttempt); !force && wait > 0 && canWait {
 		return wait
 	}
-	doc := storedReports{schemaReports, r.cfg.Node, r.cfg.kernelBoot, slices.Clone(current)}
+	doc := storedReports{schemaReports, reportsVersion, r.cfg.Node, r.cfg.kernelBoot, slices.Clone(current)}
 	for i, p := range current { // recompute each time from its age, in case the wall clock was set
 		doc.Reports[i].At = time.Now().Add(-time.Since(p.At)).UTC()
 	}
