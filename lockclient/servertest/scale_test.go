@@ -69,6 +69,7 @@ func startForScale(b *testing.B, setup string) (*locktest.Server, lockclient.Con
 	}
 	node := startOneNodeCluster(b)
 	cfg.URL = "redis+cluster://" + node.Addr
+	cfg.AllowTwoHolders = true // a Cluster grants no locks otherwise
 	return node, cfg
 }
 
