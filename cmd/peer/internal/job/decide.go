@@ -96,9 +96,9 @@ func (s *start) decide(v view, now time.Time) decision {
 			other.Node, s.schedule.Cron(), v.Record.TimeZone, other.Due.Format(timeLayout), s.schedule.ZoneName(now))
 	}
 	if v.Hold != nil && v.Hold.Since != nil { // a request tells more about another program's value
-		return s.decideHeld(v, *v.Hold)
+		return s.decideHeld(v, *v.Hold, now)
 	}
-	if left := s.began.Add(s.headStartOfOthers(v.Record)).Sub(now); left > 0 {
+	if left := s.began.Add(s.headStartOfOthers(v, now)).Sub(now); left > 0 {
 		return decision{action: wait, pause: min(left, s.pollInterval())}
 	}
 	return decision{action: run}
@@ -213,7 +213,7 @@ func (s *start) takenInAnotherZone(record *api.JobRecord) *api.JobRun {
 }
 
 // decideHeld decides for a lock that is held, but not by a recorded run of the start's scheduled time.
-func (s *start) decideHeld(v view, hold api.LockHold) decision {
+func (s *start) decideHeld(v view, hold api.LockHold, now time.Time) decision {
 	age := v.Now.Sub(*hold.Since)
 	soon := decision{action: wait, pause: min(max(age/4, recordPoll), s.pollInterval())}
 	holder := v.heldRun
@@ -234,6 +234,8 @@ func (s *start) decideHeld(v view, hold api.LockHold) decision {
 		return soon
 	case holder != nil && holder.Outcome != api.RunRunning && (s.hasDue() || holder.Attempt == 0): // its release is on the way
 		return soon
+	case s.isEarlierRun(v, holder) && age < s.due.Time.Sub(holder.Due) && now.Sub(s.began) < s.headStart():
+		return soon // that run began late, as after a head start, and has not had its whole interval yet
 	}
 	if other := s.otherHolder(hold, holder); other != "" && !s.isEarlierRun(v, holder) {
 		return s.nameClash(other, true)
@@ -296,7 +298,8 @@ func (s *start) pollInterval() time.Duration { return max(s.headStart()/10, reco
 
 // headStartOfOthers returns how long after its start s leaves a free lock to the other hosts. If the job has failed on
 // all of them, the host with the oldest failure goes first.
-func (s *start) headStartOfOthers(record *api.JobRecord) time.Duration {
+func (s *start) headStartOfOthers(v view, now time.Time) time.Duration {
+	record := v.Record
 	switch {
 	case s.isDrained || s.cannotRun:
 		return s.headStart()
@@ -304,8 +307,16 @@ func (s *start) headStartOfOthers(record *api.JobRecord) time.Duration {
 		return 0
 	}
 	rank := slices.Index(record.Failers, s.node) + 1
+	longest := s.headStart()
+	if s.minHold > 0 {
+		// A longer delay than the gap after the last --at-least would make this one cover the next start.
+		keptUntil := time.UnixMicro(int64(record.Last.Fence)).Add(s.minHold) // a fence is the time of its grant
+		if gap := v.Now.Sub(keptUntil) - now.Sub(s.began); gap > 0 {
+			longest = min(longest, gap)
+		}
+	}
 	// The share stays below that of a drained host, which may be about to go down.
-	return s.headStart() * time.Duration(rank) / time.Duration(len(record.Failers)+1)
+	return longest * time.Duration(rank) / time.Duration(len(record.Failers)+1)
 }
 
 func (s *start) nameClash(other string, isRunning bool) decision {

@@ -165,6 +165,34 @@ func TestHostsThatHaveFailedLetTheOthersGoFirst(t *testing.T) {
 	}
 }
 
+func TestRunThatBeganLateGetsItsWholeIntervalBeforeTheNextIsSkipped(t *testing.T) {
+	s := nightly(t, "a", 0)
+	for _, tt := range []struct {
+		age, waited time.Duration
+		want        action
+	}{
+		{24*time.Hour - 5*time.Second, 0, wait},
+		{24 * time.Hour, 5 * time.Second, skip},
+		{time.Hour, maxHeadStart, skip},
+	} {
+		v := held(after(lastNight(runOn("b", api.RunRunning, 0))), api.RoleJob, tt.age)
+		if got := s.decide(v, s.began.Add(tt.waited)); got.action != tt.want {
+			t.Errorf("after %v behind a run of %v, the decision is %+v, want the action %d", tt.waited, tt.age, got, tt.want)
+		}
+	}
+}
+
+func TestHeadStartDoesNotPushAtLeastOverTheNextStart(t *testing.T) {
+	aMinuteAgo := uint64(threeAM.Add(-time.Minute).UnixMicro())
+	v := after(api.JobRun{Attempt: 1, Node: "a", Fence: aMinuteAgo, Outcome: api.RunExited, ExitCode: 1})
+	for minHold, want := range map[time.Duration]time.Duration{58 * time.Second: time.Second, 45 * time.Second: 5 * time.Second} {
+		s := &start{node: "a", began: threeAM, minHold: minHold}
+		if got := s.headStartOfOthers(v, s.began); got != want {
+			t.Errorf("with --at-least %v, the host that has failed waits for %v, want %v", minHold, got, want)
+		}
+	}
+}
+
 func TestRetryGoesToAHostThatHasNotTried(t *testing.T) {
 	second := changed(runOn("b", api.RunExited, 1), func(r *api.JobRun) { r.Attempt, r.Earlier = 2, []string{"a"} })
 	for name, tt := range map[string]struct {
