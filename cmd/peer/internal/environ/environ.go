@@ -16,12 +16,31 @@ type List []string
 
 // Get returns the value of an environment variable, or "" if it is unset. The last entry wins.
 func (l List) Get(key string) string {
+	value, _ := l.Lookup(key)
+	return value
+}
+
+// Lookup is like Get, and also reports whether the variable is set.
+func (l List) Lookup(key string) (value string, isSet bool) {
 	for _, kv := range slices.Backward(l) {
 		if k, v, ok := strings.Cut(kv, "="); ok && k == key {
-			return v
+			return v, true
 		}
 	}
-	return ""
+	return "", false
+}
+
+// Compact returns l with only the last entry of each variable. Most programs would read the first.
+func (l List) Compact() (out List) {
+	seen := map[string]bool{}
+	for _, kv := range slices.Backward(l) {
+		if key, _, _ := strings.Cut(kv, "="); !seen[key] {
+			seen[key] = true
+			out = append(out, kv)
+		}
+	}
+	slices.Reverse(out)
+	return out
 }
 
 // PasswordRemovedVar is set in a COMMAND's environment if the password was removed from PEER_REDIS_URL. A nested
