@@ -154,19 +154,20 @@ func TestSuspendedLeadStaysStoppedAcrossALossOfRedisAndARestart(t *testing.T) {
 	})
 }
 
-func TestSuspendNamesAHolderThatCannotObey(t *testing.T) {
+func TestLockWithoutARoleIsWorkAndDoesNotPreventASuspension(t *testing.T) {
 	testcluster.Virtual(t, func(w *testcluster.World) {
 		w.StartRedis()
 		n := w.Start(testcluster.Spec{Name: "a", Redis: true})
-		if _, err := n.Client().Acquire(w.Context(), "db", api.LockOptions{PID: 4711, Wait: time.Minute}); err != nil {
+		if _, err := n.Client().Acquire(w.Context(), "db", api.LockOptions{Wait: time.Minute}); err != nil {
 			w.Fatal(err)
 		}
 		defer startLead(w, n, "db", new(workers))()
 		w.Sleep(time.Second)
-		_, err := n.Client().Suspend(w.Context(), "db", api.SuspendRequest{})
-		p, ok := errors.AsType[*api.Problem](err)
-		if !ok || p.Kind() != api.KindNotPossible || !strings.Contains(p.Detail, "process 4711 on a") || len(w.Status(n).Suspensions) > 0 {
-			w.Errorf("Suspend = %v, want a refusal that names the holder without a role, and no suspension", err)
+		if lock, err := n.Client().Lock(w.Context(), "db"); err != nil || lock.Holder.Role != api.RoleWork {
+			w.Errorf("Lock = %+v, %v, want a holder with the role work", lock, err)
+		}
+		if _, err := n.Client().Suspend(w.Context(), "db", api.SuspendRequest{}); err != nil {
+			w.Errorf("Suspend = %v, want nil", err)
 		}
 	})
 }

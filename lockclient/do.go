@@ -52,7 +52,6 @@ func (c *Client) Elect(ctx context.Context, name string, lead func(context.Conte
 	}
 	opts = append(slices.Clip(opts), OnRetry(retryState.reportRetry), func(r *request) {
 		r.lastRetryErr = retryState.lastRetryErr
-		r.holderMeta.Command = "leader: " + r.holderMeta.Command
 		r.holderMeta.Role = string(RoleFixedLeader)
 	})
 	for attempt := 0; ; attempt++ {

@@ -1,7 +1,6 @@
 package lockclient
 
 // A Role says what a hold is for. It decides whether `peer drain` waits for the hold, and whether lists show it.
-// Holders from v0.18.0 and earlier have none.
 type Role string
 
 // The roles. Any other one counts as RoleWork.

@@ -71,7 +71,7 @@ type JobUpdate struct {
 
 func jobRecordPath(name string) string { return "/v1/jobs/" + PathSegment(name) + "/record" }
 
-// JobState returns the record that `peer job` keeps for name. An agent of v0.18.0 responds with KindNotFound.
+// JobState returns the record that `peer job` keeps for name.
 func (c *Client) JobState(ctx context.Context, name string) (JobState, error) {
 	return get[JobState](ctx, c, jobRecordPath(name), nil, 0)
 }

@@ -29,7 +29,7 @@ var ErrSuspended = errors.New("the election is suspended")
 // then waits until the name is resumed.
 func (c *Client) Lead(ctx context.Context, name string, o LockOptions, f func(ctx context.Context, fence uint64) error) error {
 	o.Role = RoleFixedLeader
-	o.Command = "leader: " + cmp.Or(o.Command, filepath.Base(os.Args[0]))
+	o.Command = cmp.Or(o.Command, filepath.Base(os.Args[0]))
 	for failures := 0; ; failures++ {
 		var electedAt time.Time
 		isSuspended := false

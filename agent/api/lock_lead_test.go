@@ -74,8 +74,7 @@ func TestLeadSendsItsRoleAndReturnsAnInvalidRequest(t *testing.T) {
 	if p, ok := errors.AsType[*api.Problem](err); !ok || p.Kind() != api.KindBadRequest {
 		t.Fatalf("Lead = %v, want the agent's refusal", err)
 	}
-	// An agent of v0.18.0 drops the role, so the command marks a leader too.
-	if got, want := <-sent, "fixed_leader, leader: scheduler"; got != want {
+	if got, want := <-sent, "fixed_leader, scheduler"; got != want {
 		t.Errorf("role and command = %q, want %q", got, want)
 	}
 }

@@ -3,7 +3,7 @@ package api
 // A Role says what a hold is for. It decides whether `peer drain` waits for the hold, and whether lists show it.
 type Role string
 
-// The roles. A hold without one is treated as work. The agent refuses a request with any other.
+// The roles. A request without one gets RoleWork. The agent refuses a request with any other.
 const (
 	RoleWork        Role = "work"         // a drain waits for the holds that it finds at first
 	RoleJob         Role = "job"          // a scheduled run; a drain also waits for one that begins later
@@ -13,8 +13,7 @@ const (
 	RoleRecord      Role = "record"       // it guards no work, so lists leave it out
 )
 
-// RoleHeader carries the Role of a request for a lock. An agent of v0.18.0 ignores a header, but would refuse
-// a field.
+// RoleHeader carries the Role of a request for a lock.
 const RoleHeader = "Peer-Role"
 
 // inRole returns a client that shares everything with c, and sends role with its requests.

@@ -95,7 +95,7 @@ func (s Snapshot) suspensionProblems() (out []api.ExpectedName) {
 		i := slices.IndexFunc(s.Names, func(n Name) bool { return n.Name == suspension.Name })
 		switch age := now.Sub(suspension.Since); {
 		case i >= 0 && s.Names[i].IgnoredOn != "":
-			problem.Text = fmt.Sprintf("%s has started on %s although it is suspended, as it does under `peer lock` or v0.18.0",
+			problem.Text = fmt.Sprintf("%s has started on %s although it is suspended, as it does under `peer lock` or in a program",
 				suspension.Name, s.Names[i].IgnoredOn)
 		case suspension.Until == nil && age >= maxOpenSuspension:
 			problem.Text = fmt.Sprintf("%s has been suspended for %s: %s", suspension.Name, text.ShortDuration(age), describe.Suspension(suspension, now))

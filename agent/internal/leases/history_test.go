@@ -2,6 +2,7 @@ package leases
 
 import (
 	"context"
+	"strings"
 	"testing"
 	"time"
 
@@ -47,7 +48,7 @@ func TestRestartedAgentCompletesOnlyAnOrphanedRun(t *testing.T) {
 
 				restarted := New(Config{Locks: w.other, Node: "here", Waiters: 1, Logger: hclog.NewNullLogger()})
 				defer restarted.Close()
-				err = restarted.RecordRun(ctx, "job", api.RunReport{Lease: resumablePrefix + "00", Outcome: api.RunExited, AgeMS: tt.ageMS})
+				err = restarted.RecordRun(ctx, "job", api.RunReport{Lease: strings.Repeat("0", resumableIDLength), Outcome: api.RunExited, AgeMS: tt.ageMS})
 				if accepted := err == nil; accepted != (tt.want == lockclient.RunExited) {
 					t.Errorf("RecordRun = %v, want success only for an orphaned run", err)
 				}

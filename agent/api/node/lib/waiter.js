@@ -54,7 +54,6 @@ class Waiter {
 
   /** @returns {this} with its holder marked as a leader, for which a drain does not wait */
   asLeader() {
-    this.#fields.command = `leader: ${this.#fields.command}`;
     this.#role = "fixed_leader";
     return this;
   }

@@ -48,12 +48,10 @@ class Waiter:
         self._too_late = at_least or math.inf
         self._options = given(ttl_ms=milliseconds(ttl), slots=slots, shared=shared, at_least_ms=self._at_least_ms)
         self._stopped = stopped
-        self._command_prefix = ""
         self._role: str | None = None
 
     def as_leader(self) -> "Waiter":
         """Marks the holder as a leader, for which a drain does not wait."""
-        self._command_prefix = "leader: "
         self._role = "fixed_leader"
         return self
 
@@ -109,7 +107,7 @@ class Waiter:
             raise Stopped
         sent = now()
         wait = max(end - sent, 0)
-        command = self._command_prefix + os.path.basename(sys.argv[0])
+        command = os.path.basename(sys.argv[0])
         body = dict(**self._options, pid=os.getpid(), command=command, resumable=True, wait_ms=math.ceil(wait * 1000))
         deadline = sent + wait + self._transport.timeout
         request = Request("POST", self._path, body, role=self._role)
