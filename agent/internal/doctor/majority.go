@@ -2,22 +2,14 @@ package doctor
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/lockclient"
 )
-
-// majorityWarningCodes are the status warnings about Redis's servers. Every member has the same
-// ones, so a diagnosis skips them, and tests Redis and compares the members itself.
-var majorityWarningCodes = []string{
-	warning.RedisNewPrimary, warning.RedisReplication, warning.RedisNoFailover, warning.MajorityTooLow, warning.MajorityDiffers,
-}
 
 // checkMajority reports on the servers of a working Redis.
 func (d *diagnosis) checkMajority(c lockclient.Config, s lockclient.Server, f lockclient.Forecast) {
@@ -106,24 +98,4 @@ func (dr *Doctor) compareSettings(subject string, r cluster.Reach) (api.Warning,
 		return api.Warning{}, false
 	}
 	return majority.Mismatch(subject, remote.Locks.Backend, dr.cfg.Name, dr.cfg.Redis)
-}
-
-// isPaused reports whether s is not ok because of the wait for a new Redis primary.
-func isPaused(s api.Status) bool {
-	return lockinfo.RedisStateOf(s.Locks.Backend) == lockinfo.RedisPaused ||
-		slices.ContainsFunc(s.Elections.Stalled, func(e api.StalledElection) bool { return e.Paused })
-}
-
-// isPausedService reports whether service belongs to an election that waits for a new Redis primary.
-func isPausedService(service string, s api.Status, v *cluster.View) bool {
-	for _, m := range v.Members {
-		for _, c := range m.Candidates {
-			paused := lockinfo.RedisStateOf(s.Locks.Backend) == lockinfo.RedisPaused ||
-				slices.ContainsFunc(s.Elections.Stalled, func(e api.StalledElection) bool { return e.Paused && e.Name == c.Election })
-			if c.Service == service && paused {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -18,17 +18,16 @@ func TestDoctorJudgesEachStateOfRedis(t *testing.T) {
 	t.Cleanup(func() { _ = self.Close() })
 	dr := Start(Config{Name: "a", Cluster: self})
 	t.Cleanup(dr.Stop)
-	view := &cluster.View{Members: []cluster.Member{{Candidates: []cluster.Candidate{{Election: "billing", Service: "web"}}}}}
 	for _, c := range []struct {
-		state                 string
-		backend               api.LockBackend
-		blamesMember, excused bool
+		state        string
+		backend      api.LockBackend
+		blamesMember bool
 	}{
-		{"none", api.LockBackend{Kind: api.BackendNone}, false, false},
-		{"connecting", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379"}, false, false},
-		{"up", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", Up: true}, false, false},
-		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000}, false, true},
-		{"down", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "refused"}, true, false},
+		{"none", api.LockBackend{Kind: api.BackendNone}, false},
+		{"connecting", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379"}, false},
+		{"up", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", Up: true}, false},
+		{"paused", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "new primary", PausedMS: 9000}, false},
+		{"down", api.LockBackend{Kind: api.BackendRedis, Addr: "db:6379", LastError: "refused"}, true},
 	} {
 		s := api.Status{Schema: api.SchemaStatus, Locks: api.StatusLocks{Backend: c.backend}}
 		report, err := json.Marshal(s)
@@ -43,12 +42,6 @@ func TestDoctorJudgesEachStateOfRedis(t *testing.T) {
 		blamed := slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Code == warning.RedisThere })
 		if blamed != c.blamesMember {
 			t.Errorf("%s: findings = %+v, want %s among them: %v", c.state, d.Findings, warning.RedisThere, c.blamesMember)
-		}
-		if got := isPaused(s); got != c.excused {
-			t.Errorf("%s: isPaused = %v, want %v", c.state, got, c.excused)
-		}
-		if got := isPausedService("web", s, view); got != c.excused {
-			t.Errorf("%s: isPausedService = %v, want %v", c.state, got, c.excused)
 		}
 	}
 }

@@ -35,11 +35,11 @@ func TestWorkThatMayWaitForANewPrimaryHasNoProblem(t *testing.T) {
 		"leader was elected in the term": {election(exited("a", 90*second, minute, 1)), 2 * minute, false},
 	} {
 		s := Snapshot{At: now, Names: []Name{tt.Name}}
-		if len(s.Status(nil).Problems) != 1 {
+		if len(s.Problems()) != 1 {
 			t.Errorf("%s: no problem without redis.majority_of, want one", name)
 		}
 		s.Majority = majority.State{Servers: 3, Replicas: 2, Age: tt.termAge}
-		if problems := s.Status(nil).Problems; (len(problems) == 0) != tt.paused {
+		if problems := s.Problems(); (len(problems) == 0) != tt.paused {
 			t.Errorf("%s: problems = %v, want paused = %v", name, problems, tt.paused)
 		}
 	}

@@ -4,21 +4,16 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/agent/internal/suspension"
-	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/internal/app/lockinfo"
-	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/internal/base/private"
-	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -46,8 +41,8 @@ type Snapshot struct {
 	Majority    majority.State
 	Suspensions suspension.State
 
-	// overdueHolders has the process of each overdue job that is still running, by the job's name.
-	overdueHolders map[string]lockclient.Holder
+	// holds has the holds of the locks under which work seems to run, by the lock's name.
+	holds map[string][]lockclient.Hold
 }
 
 // namesOnly returns what is still known of s at that age.
@@ -92,33 +87,46 @@ func Read(ctx context.Context, c *lockclient.Client, suspensions suspension.Stat
 	if err := s.readIgnored(ctx, c); err != nil {
 		return Snapshot{}, err
 	}
-	if err := s.readOverdueHolders(ctx, c); err != nil {
+	if err := s.readHolds(ctx, c); err != nil {
 		return Snapshot{}, err
 	}
 	return s, nil
 }
 
-// readOverdueHolders sets overdueHolders, for as many jobs as can get a warning.
-func (s *Snapshot) readOverdueHolders(ctx context.Context, c *lockclient.Client) error {
-	s.overdueHolders = map[string]lockclient.Holder{}
+// readHolds sets holds.
+func (s *Snapshot) readHolds(ctx context.Context, c *lockclient.Client) error {
+	var locks []string
 	for _, n := range s.Names {
-		if len(s.overdueHolders) == maxWarnings {
-			break
-		}
-		if problem, _ := n.judge(s.At); problem != api.RunOverdue || n.Runs[0][0].Outcome != lockclient.RunRunning {
-			continue
-		}
-		info, err := c.Inspect(ctx, n.Name)
-		if err != nil {
-			return err
-		}
-		for _, hold := range info.Holds {
-			if hold.Fence == n.Runs[0][0].Fence && !hold.Released {
-				s.overdueHolders[n.Name] = hold.Holder
-			}
+		for _, run := range n.running() {
+			locks = append(locks, run.Name)
 		}
 	}
-	return nil
+	infos, err := lockclient.Private(private.LockOptions{}).InspectAll(ctx, c, locks)
+	s.holds = map[string][]lockclient.Hold{}
+	for _, info := range infos {
+		s.holds[info.Name] = info.Holds
+	}
+	return err
+}
+
+// holdOf returns the hold of lock that has this fence, unless its holder has released it.
+func (s Snapshot) holdOf(lock string, fence uint64) (hold lockclient.Hold, isHeld bool) {
+	for _, hold := range s.holds[lock] {
+		if hold.Fence == fence && !hold.Released {
+			return hold, true
+		}
+	}
+	return hold, false
+}
+
+// running returns the runs of n that have not ended, and still hold their lock.
+func (n Name) running() (out []lockclient.Run) {
+	for _, runs := range n.Runs {
+		if runs[0].Outcome == lockclient.RunRunning {
+			out = append(out, runs[0])
+		}
+	}
+	return out
 }
 
 // makesRoom reports whether the history drops n for a further name, because it has run only once.
@@ -207,96 +215,4 @@ func inParallel(ctx context.Context, names []Name, read func(context.Context, *N
 	}
 	reads.Wait()
 	return context.Cause(ctx)
-}
-
-// Status returns the problems of the expected names. An election in stalled has that problem, also
-// if it has no history. Work that may only be waiting for a new Redis primary has none.
-func (s Snapshot) Status(stalled []api.StalledElection) api.StatusExpected {
-	out := api.StatusExpected{Known: len(s.Names), Unknown: s.Unknown}
-	isStalled := map[string]bool{}
-	for _, e := range stalled {
-		isStalled[e.Name] = true
-		if !e.Paused {
-			out.Problems = append(out.Problems, api.ExpectedName{Name: e.Name, Problem: api.RunStalled, Text: e.Text})
-		}
-	}
-	for _, n := range s.Names {
-		if problem, text := s.problemOf(n); problem != "" && !isStalled[n.Name] {
-			out.Problems = append(out.Problems, api.ExpectedName{Name: n.Name, Problem: problem, Text: text})
-		}
-		if s.isUnwatched(n) && !s.Suspensions.Excuses(n.Name) {
-			out.Unwatched = append(out.Unwatched, n.Name)
-		}
-	}
-	out.Problems = append(out.Problems, s.suspensionProblems()...)
-	slices.SortStableFunc(out.Problems, func(a, b api.ExpectedName) int { return cmp.Compare(a.Name, b.Name) })
-	return out
-}
-
-// maxWarnings bounds the warnings about single names.
-const maxWarnings = 10
-
-// Warnings returns the warnings for status, a result of Status. A stalled election gets none,
-// because the verdict names it.
-func (s Snapshot) Warnings(status api.StatusExpected) []api.Warning {
-	var out []api.Warning
-	for _, p := range status.Problems {
-		if p.Problem == api.RunStalled {
-			continue
-		}
-		seeHistory := "see " + hint.Command("peer history %s", p.Name)
-		fix := seeHistory + "; if it is retired, run " + hint.Command("peer history --forget %s", p.Name)
-		switch p.Problem {
-		case api.RunOverdue:
-			if holder, running := s.overdueHolders[p.Name]; running {
-				process := strings.ReplaceAll(holder.String(), "`", "'") // backticks would mark a command to run
-				fix = fmt.Sprintf("if it hangs, stop its process on %s; use %s only as a last resort, because the job may keep running",
-					process, hint.Command("peer unlock --force %s", p.Name))
-			}
-			fix += "; if you have changed its schedule, " + hint.Command("peer history --forget %s", p.Name) + " clears the old deadline"
-		case api.RunFailed:
-			fix = "its output is in cron's mail or in the log of " + s.failedHost(p.Name) + "; to repeat it, run " +
-				hint.Command("peer job --now %s -- COMMAND", p.Name) + "; " + fix
-		case api.RunFailing:
-			fix = seeHistory + " and the candidates' logs"
-		case api.RunSuspended:
-			fix = "end the suspension with " + hint.Command("peer resume %s", p.Name) + ", or give it an end with " +
-				hint.Command("peer suspend --for 7d %s", p.Name) + "; upgrade any host that ignores it"
-		}
-		out = append(out, api.Warning{Code: warning.Expected, Text: p.Text, Fix: fix})
-	}
-	if more := len(out) - maxWarnings; more > 0 {
-		out = append(out[:maxWarnings], api.Warning{
-			Code: warning.Expected, Text: fmt.Sprintf("%d more elections or jobs have a problem", more),
-			Fix: "`peer status -o json` lists them all under \"expected\"",
-		})
-	}
-	if len(status.Unwatched) > 0 {
-		out = append(out, api.Warning{
-			Code: warning.Unwatched,
-			Text: "Redis has lost the history of " + describe.ShortList(status.Unwatched) + ", so no failed or missed run is reported until the next run",
-			Fix:  "check whether the last runs succeeded; the warning ends when each has run again, or after `peer history --forget NAME`",
-		})
-	}
-	if s.Full {
-		out = append(out, api.Warning{
-			Code: warning.Expected,
-			Text: fmt.Sprintf("the history has reached its limit of %d names, so additional elections and jobs have no metrics and no warnings", maxSummaries),
-			Fix:  "retire the names that are no longer used, with `peer history --forget NAME`",
-		})
-	}
-	return out
-}
-
-// failedHost returns the host of the last run of a failed job that has ended.
-func (s Snapshot) failedHost(job string) string {
-	for _, n := range s.Names {
-		if n.Name != job || len(n.Runs) == 0 {
-			continue
-		}
-		if i := lastEndedRun(n.Runs[0]); i >= 0 {
-			return strings.ReplaceAll(n.Runs[0][i].Node, "`", "'") // backticks would mark a command to run
-		}
-	}
-	return "its host"
 }

@@ -48,8 +48,8 @@ func TestSuspensionExcusesOnlyTheTimesThatItCovers(t *testing.T) {
 			Suspensions: suspension.State{Now: now, Records: []private.Suspension{tt.suspension}},
 		}
 		var problems, next string
-		for _, p := range s.Status(nil).Problems {
-			problems += string(p.Problem) + " "
+		for _, p := range s.Problems() {
+			problems += string(p.Condition) + " "
 		}
 		job := s.Jobs().Jobs[0]
 		if job.NextDue != nil {

@@ -1,9 +1,8 @@
 package majority
 
 import (
-	"slices"
-
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -28,10 +27,7 @@ func FailoverWarning(f lockclient.Forecast) (api.Warning, bool) {
 // Redundancy reports whether locks would survive the loss of one host, and stay exclusive, given the
 // warnings about a Redis that works, and its forecast. known is false if nothing shows the answer, as with one server.
 func Redundancy(warnings []api.Warning, f lockclient.Forecast) (redundant, known bool) {
-	isUnsafe := func(w api.Warning) bool {
-		return w.Code == warning.RedisNoFailover || w.Code == warning.RedisReplication || w.Code == warning.MajorityTooLow
-	}
-	if slices.ContainsFunc(warnings, isUnsafe) {
+	if describe.Disproves(warnings, warning.RedisRedundant) {
 		return false, true
 	}
 	return f.Survives, f.Survives

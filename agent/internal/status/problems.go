@@ -1,6 +1,7 @@
 package status
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -13,128 +14,180 @@ import (
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
-// outages returns the problems that make s not OK. They are, in this order: Redis, this member, the other
-// members, elections without a working leader, services that are down, members that use different Redis
-// servers, and the other readiness checks.
-func outages(s api.Status, in Inputs) []api.StatusProblem {
-	redisPaused := lockinfo.RedisStateOf(s.Locks.Backend) == lockinfo.RedisPaused
-	var redis, gossip []api.StatusProblem
+// problems returns what is wrong in s, worst first. The functions below only raise faults. The table in package
+// warning decides what they weigh, and which of them hide others.
+func problems(s api.Status, in Inputs) []api.StatusProblem {
+	elections := electionsByService(in.View)
+	all := slices.Concat(checkProblems(s), memberProblems(s, in), serviceProblems(s, elections), stallProblems(s), in.InRedis.Problems())
+	all = append(all, warningProblems(s.Warnings, all)...)
+	all = withoutHidden(all, elections)
+	slices.SortStableFunc(all, func(a, b api.StatusProblem) int { return warning.Compare(a.Code, b.Code) })
+	return all
+}
+
+// electionsByService returns the elections whose owners announce each service.
+func electionsByService(v *cluster.View) map[string][]string {
+	out := map[string][]string{}
+	for _, m := range v.Members {
+		for _, c := range m.Candidates {
+			if !slices.Contains(out[c.Service], c.Election) {
+				out[c.Service] = append(out[c.Service], c.Election)
+			}
+		}
+	}
+	return out
+}
+
+// withoutHidden removes each problem that another problem of the same work explains.
+func withoutHidden(all []api.StatusProblem, electionsOf map[string][]string) []api.StatusProblem {
+	const thisAgent = ""
+	workOf := func(p api.StatusProblem) []string {
+		switch p.Kind {
+		case api.SubjectService:
+			return electionsOf[p.Subject]
+		case api.SubjectAgent, api.SubjectRedis, api.SubjectWarning:
+			return []string{thisAgent}
+		}
+		return []string{p.Subject}
+	}
+	type fault struct{ code, work string }
+	isRaised := map[fault]bool{}
+	for _, p := range all {
+		for _, work := range workOf(p) {
+			isRaised[fault{p.Code, work}] = true
+		}
+	}
+	return slices.DeleteFunc(all, func(p api.StatusProblem) bool {
+		return slices.ContainsFunc(workOf(p), func(work string) bool { return isRaised[fault{warning.Of(p.Code).HiddenBy, work}] })
+	})
+}
+
+// checkProblems returns the readiness checks that do not pass, with that of Redis first.
+func checkProblems(s api.Status) (out []api.StatusProblem) {
 	for _, c := range s.Checks {
 		switch {
 		case c.Status == api.CheckPass:
 		case c.Name == "redis":
-			p := describe.NewProblem(api.SubjectRedis, s.Node.Name, "", c.Text)
-			p.Paused = redisPaused
-			redis = append(redis, p)
+			p := describe.Raise(warning.Redis, s.Node.Name, c.Text, "run `peer doctor` on that host, which tests Redis and says what to change")
+			if isRedisPaused(s) {
+				p.Paused = true
+				p.Fix = "wait for the pause to end; it keeps two processes from holding the same lock"
+			}
+			out = slices.Insert(out, 0, p)
 		default:
-			gossip = append(gossip, describe.NewProblem(api.SubjectAgent, s.Node.Name, "", c.Text))
+			out = append(out, describe.Raise(warning.NotReady, s.Node.Name, c.Text, "run `peer doctor` on that host, which tests its seeds and its network"))
 		}
 	}
-	out := slices.Concat(redis, memberProblems(s, in))
+	return out
+}
+
+func isRedisPaused(s api.Status) bool {
+	return lockinfo.RedisStateOf(s.Locks.Backend) == lockinfo.RedisPaused
+}
+
+// memberProblems returns the members that are unhealthy, out of rotation or missing, with this one first.
+func memberProblems(s api.Status, in Inputs) (out []api.StatusProblem) {
+	reclaimed := gossipfault.Reclaimed(in.View, in.Now)
+	for _, m := range in.View.Members {
+		code, text, fix := memberFault(m, in.Now)
+		_, isReclaimed := reclaimed[m.Instance]
+		switch {
+		case code == "", isReclaimed:
+		case m.Self:
+			out = slices.Insert(out, 0, describe.Raise(code, m.Name, text, fix))
+		default:
+			out = append(out, describe.Raise(code, m.Name, text, fix))
+		}
+	}
+	for _, u := range s.Cluster.Unseen {
+		out = append(out, describe.Raise(warning.Unseen, u.Name, describe.Absent(api.ConditionUnseen, u.Name), startOrForget(u.Name)))
+	}
+	for _, name := range absence.NotReturned(in.View, in.Stats.Unseen, in.Now) {
+		out = append(out, describe.Raise(warning.NotReturned, name, describeNotReturned(name), startOrForget(name)))
+	}
+	return out
+}
+
+// memberFault says why m is unhealthy or out of rotation, if it is.
+func memberFault(m cluster.Member, now time.Time) (code, what, fix string) {
+	since := text.ShortDuration(now.Sub(m.Since))
+	why := describe.Cause(api.State(m.State), api.Cause(m.Cause), m.Addr.String())
+	const diagnose = "run `peer doctor` on that host, which tests its network paths"
+	switch {
+	case m.State == cluster.Failed && m.Ephemeral: // an ephemeral member is not expected to return
+	case m.State == cluster.Failed:
+		return warning.Failed, fmt.Sprintf("%s failed (%s) for %s", m.Name, why, since), startOrForget(m.Name)
+	case m.State == cluster.Suspect && m.Self:
+		return warning.Suspect, fmt.Sprintf("this member is out of rotation: %s, for %s", why, since), diagnose
+	case m.State == cluster.Suspect:
+		return warning.Suspect, fmt.Sprintf("%s suspect: %s, for %s", m.Name, why, since), diagnose
+	case m.Shadowed && m.Self:
+		return warning.Conflict, fmt.Sprintf("this member is out of rotation: another member already has the name %s", m.Name), renameFix
+	case m.Shadowed:
+		return warning.Conflict, fmt.Sprintf("another member named %s is running at %s", m.Name, m.Addr), renameFix
+	}
+	return "", "", ""
+}
+
+const renameFix = "restart one of them with a different --name"
+
+func startOrForget(member string) string {
+	return "start its agent, or run " + hint.Command("peer forget %s", member) + " if it will not come back"
+}
+
+// serviceProblems returns the services that are down or degraded.
+func serviceProblems(s api.Status, electionsOf map[string][]string) (out []api.StatusProblem) {
+	for _, name := range s.Services.Down {
+		isElected := len(electionsOf[name]) > 0
+		fix := "run " + hint.Command("peer next --explain %s", name) + " to see why"
+		if !isElected {
+			fix += "; if it is retired, run " + hint.Command("peer services deregister %s", name) + " on each host that still lists an instance"
+		}
+		p := describe.Raise(warning.ServiceDown, name, describe.Absent(api.ConditionDown, name), fix)
+		p.Paused = isElected && isRedisPaused(s)
+		out = append(out, p)
+	}
+	for _, service := range s.Services.Degraded {
+		fix := hint.Command("peer services %s", service.Name) + " shows which instances are critical"
+		out = append(out, describe.Raise(warning.ServiceDegraded, service.Name, describe.Degraded(service), fix))
+	}
+	return out
+}
+
+// stallProblems returns the elections without a working leader or shard owner.
+func stallProblems(s api.Status) (out []api.StatusProblem) {
+	redisFails := slices.ContainsFunc(s.Checks, func(c api.Check) bool { return c.Name == "redis" && c.Status != api.CheckPass })
 	for _, e := range s.Elections.Stalled {
-		p := describe.NewProblem(api.SubjectElection, e.Name, api.Condition(api.RunStalled), e.Text)
+		p := describe.Raise(warning.ElectionStalled, e.Name, e.Text,
+			"read the log of `peer elect` on the candidates' hosts; `peer locks` shows the lock's holder and waiters")
 		p.Paused = e.Paused
-		if redis == nil || !election.LacksRedis(e) { // otherwise the first problem has the error
+		if !redisFails || !election.LacksRedis(e) { // otherwise the problem of Redis has the error
 			p.Detail = election.ExplainStall(e)
 		}
 		out = append(out, p)
 	}
-	out = append(out, downServices(s, in.View, redisPaused)...)
-	if slices.ContainsFunc(s.Warnings, func(w api.Warning) bool { return w.Code == warning.RedisDiffers }) {
-		out = append(out, describe.NewProblem(api.SubjectWarning, warning.RedisDiffers, "", "members do not share their locks"))
-	}
-	out = append(out, gossip...)
-	for i := range out {
-		out[i].Outage = true
-	}
 	return out
 }
 
-// memberProblems returns the members that are unhealthy, out of rotation or unseen, with this one first.
-func memberProblems(s api.Status, in Inputs) (out []api.StatusProblem) {
-	reclaimed := gossipfault.Reclaimed(in.View, in.Now)
-	for _, m := range in.View.Members {
-		condition, text := memberCondition(m, in.Now)
-		_, isReclaimed := reclaimed[m.Instance]
-		switch {
-		case condition == "", isReclaimed:
-		case m.Self:
-			out = slices.Insert(out, 0, describe.NewProblem(api.SubjectMember, m.Name, condition, text))
-		default:
-			out = append(out, describe.NewProblem(api.SubjectMember, m.Name, condition, text))
+// warningProblems returns the warnings that are problems, unless their fault is among raised already.
+func warningProblems(warnings []api.Warning, raised []api.StatusProblem) (out []api.StatusProblem) {
+	for _, w := range warnings {
+		fault := warning.Of(w.Code)
+		isRaised := slices.ContainsFunc(raised, func(p api.StatusProblem) bool { return p.Code == w.Code })
+		if fault.Severity < warning.Attention || isRaised {
+			continue
 		}
-	}
-	for _, u := range s.Cluster.Unseen {
-		out = append(out, describe.NewProblem(api.SubjectMember, u.Name, api.ConditionUnseen, describe.Absent(api.ConditionUnseen, u.Name)))
-	}
-	return out
-}
-
-// memberCondition says why m is unhealthy or out of rotation, if it is.
-func memberCondition(m cluster.Member, now time.Time) (api.Condition, string) {
-	since := text.ShortDuration(now.Sub(m.Since))
-	why := describe.Cause(api.State(m.State), api.Cause(m.Cause), m.Addr.String())
-	switch {
-	case m.State == cluster.Failed && m.Ephemeral: // an ephemeral member is not expected to return
-	case m.State == cluster.Failed:
-		return api.ConditionFailed, fmt.Sprintf("%s failed (%s) for %s", m.Name, why, since)
-	case m.State == cluster.Suspect && m.Self:
-		return api.ConditionSuspect, fmt.Sprintf("this member is out of rotation: %s, for %s", why, since)
-	case m.State == cluster.Suspect:
-		return api.ConditionSuspect, fmt.Sprintf("%s suspect: %s, for %s", m.Name, why, since)
-	case m.Shadowed && m.Self:
-		return api.ConditionConflict, fmt.Sprintf("this member is out of rotation: another member already has the name %s", m.Name)
-	case m.Shadowed:
-		return api.ConditionConflict, fmt.Sprintf("another member named %s is running at %s", m.Name, m.Addr)
-	}
-	return "", ""
-}
-
-// downServices returns the services that are down. It omits those of stalled elections, whose
-// election is the problem.
-func downServices(s api.Status, v *cluster.View, redisPaused bool) (out []api.StatusProblem) {
-	isElected, isStalled := map[string]bool{}, map[string]bool{}
-	for _, m := range v.Members {
-		for _, c := range m.Candidates {
-			isElected[c.Service] = true
-			if slices.ContainsFunc(s.Elections.Stalled, func(e api.StalledElection) bool { return e.Name == c.Election }) {
-				isStalled[c.Service] = true
-			}
+		p := describe.Raise(w.Code, w.Code, w.Text, cmp.Or(w.Fix, "run `peer doctor`"))
+		p.Paused = fault.Rank == warning.RankPause
+		if p.Outage { // its text goes into the headline, so it must be short and appear once
+			p.Text = fault.Headline
+			raised = append(slices.Clip(raised), p)
 		}
-	}
-	for _, name := range s.Services.Down {
-		if !isStalled[name] {
-			p := describe.NewProblem(api.SubjectService, name, api.ConditionDown, describe.Absent(api.ConditionDown, name))
-			p.Paused = redisPaused && isElected[name]
-			out = append(out, p)
-		}
-	}
-	return out
-}
-
-// otherProblems returns the problems that need attention although s may be OK.
-func otherProblems(s api.Status, in Inputs) (out []api.StatusProblem) {
-	for _, run := range s.Expected.Problems {
-		if run.Problem != api.RunStalled { // that is an outage
-			out = append(out, describe.NewProblem(describe.KindOfRun(run.Problem), run.Name, api.Condition(run.Problem), run.Text))
-		}
-	}
-	for _, service := range s.Services.Degraded {
-		out = append(out, describe.NewProblem(api.SubjectService, service.Name, api.ConditionDegraded, describe.Degraded(service)))
-	}
-	for _, name := range absence.NotReturned(in.View, in.Stats.Unseen, in.Now) {
-		out = append(out, describe.NewProblem(api.SubjectMember, name, api.ConditionNotReturned, describeNotReturned(name)))
-	}
-	for _, w := range s.Warnings {
-		isListed := w.Code == warning.NotReturned || w.Code == warning.RedisDiffers
-		if describe.NeedsAttention(w.Code) && !isListed {
-			p := describe.NewProblem(api.SubjectWarning, w.Code, "", w.Text)
-			p.Paused = w.Code == warning.RedisNewPrimary
-			out = append(out, p)
-		}
+		out = append(out, p)
 	}
 	return out
 }

@@ -69,8 +69,8 @@ func Build(in Inputs) api.Status {
 		fillRotation(&s, in.Catalog, in.Absent)
 	}
 	excuseSuspended(&s, v, in.InRedis.Suspensions)
-	s.Expected = in.InRedis.Status(s.Elections.Stalled)
-	s.Warnings = append(warnings(in, s.Node), in.InRedis.Warnings(s.Expected)...)
+	s.Expected = api.StatusExpected{Known: len(in.InRedis.Names), Unknown: in.InRedis.Unknown, Unwatched: in.InRedis.Unwatched()}
+	s.Warnings = append(warnings(in, s.Node), in.InRedis.Warnings()...)
 	s.Cluster.Size = s.Cluster.Alive + s.Cluster.Suspect + s.Cluster.Failed + len(s.Cluster.Unseen)
 	for _, seed := range cs.Seeds {
 		out := api.StatusSeed{Addr: seed.Addr}
@@ -84,6 +84,7 @@ func Build(in Inputs) api.Status {
 		s.Cluster.Seeds = append(s.Cluster.Seeds, out)
 	}
 	s.Verdict = verdict(s, in)
+	listWork(&s)
 	return s
 }
 

@@ -2,7 +2,6 @@ package status
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
@@ -14,7 +13,7 @@ import (
 
 // verdict lists the problems in the status s, and makes its sentences from them.
 func verdict(s api.Status, in Inputs) api.Verdict {
-	problems := slices.Concat(outages(s, in), otherProblems(s, in))
+	problems := problems(s, in)
 	reasons := describe.Reasons(problems)
 	out := api.Verdict{OK: len(reasons) == 0, Text: headline(s, in.View, reasons), Reasons: []string{}, Problems: problems}
 	for _, r := range reasons {
@@ -61,13 +60,8 @@ func headline(s api.Status, v *cluster.View, reasons []describe.Reason) string {
 	switch redis := lockinfo.RedisStateOf(s.Locks.Backend); {
 	case redis == lockinfo.RedisNone:
 		parts = append(parts, "no locks")
-	case redis == lockinfo.RedisUp && !slices.ContainsFunc(s.Warnings, contradictsLocksOK):
+	case redis == lockinfo.RedisUp && !describe.Disproves(s.Warnings, warning.LocksWork):
 		parts = append(parts, "locks ok")
 	}
 	return strings.Join(parts, "; ")
-}
-
-// contradictsLocksOK reports whether w says that locks fail on this host, although the agent's own work.
-func contradictsLocksOK(w api.Warning) bool {
-	return slices.Contains([]string{warning.RedisDiffers, warning.RedisPassword, warning.RedisTLS}, w.Code)
 }

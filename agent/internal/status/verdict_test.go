@@ -136,8 +136,8 @@ func TestPageLinksEachReasonToItsRow(t *testing.T) {
 			got = append(got, r.Link)
 		}
 		want := []string{
-			"/#h-ready", "/#h-warnings", serviceLink, "/#election-my%20db",
-			"/#member-a", "/#member-b", "/#member-c", "/#member-d", "/#unseen", "/#service-api",
+			"/#h-ready", "/#member-d", "/#h-warnings", serviceLink, "/#election-my%20db",
+			"/#member-a", "/#member-b", "/#member-c", "/#unseen", "/#service-api",
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("links for %q = %q, want %q", s.Verdict.Reasons, got, want)

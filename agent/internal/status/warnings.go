@@ -11,7 +11,6 @@ import (
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/checks"
 	"github.com/peerhq/peer/internal/app/describe"
-	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
@@ -31,7 +30,7 @@ func warnings(in Inputs, node api.StatusNode) []api.Warning {
 		if m.Shadowed {
 			out = append(out, api.Warning{
 				Code: warning.Conflict, Text: fmt.Sprintf("the member at %s is out of rotation: another live member already has the name %s", m.Addr, m.Name),
-				Fix: "restart one of them with a different --name",
+				Fix: renameFix,
 			})
 		}
 	}
@@ -61,7 +60,7 @@ func nameCaseWarnings(v *cluster.View) (out []api.Warning) {
 		if other != m.Name {
 			out = append(out, api.Warning{
 				Code: warning.NameCase, Text: fmt.Sprintf("the names of the live members %s and %s differ only in case, which DNS ignores", other, m.Name),
-				Fix: "restart one of them with a different --name",
+				Fix: renameFix,
 			})
 		}
 	}
@@ -100,7 +99,7 @@ func notReturnedWarnings(v *cluster.View, cs cluster.Stats, now time.Time) []api
 		Fix:  "start their agents, or run `peer forget NAME` for each host that will not come back",
 	}
 	if len(names) == 1 {
-		w.Fix = "start its agent, or run " + hint.Command("peer forget %s", names[0]) + " if it will not come back"
+		w.Fix = startOrForget(names[0])
 	}
 	return []api.Warning{w}
 }

@@ -26,7 +26,7 @@ func newRedisDoubt(s Snapshot) redisDoubt {
 		return redisDoubt{state: "failing", text: sanitize(p.Error()), unreadable: true}
 	}
 	refusesLogins := slices.ContainsFunc(s.Status.Warnings, func(w api.Warning) bool {
-		return w.Code == warning.RedisPassword || w.Code == warning.RedisTLS
+		return warning.Of(w.Code).Rank == warning.RankNoLocks
 	})
 	if refusesLogins {
 		return redisDoubt{state: "refuses logins", text: "Redis refuses new connections from this host"}
@@ -39,8 +39,7 @@ func (d redisDoubt) asOutage(st api.Status) api.Status {
 	st.Checks = slices.DeleteFunc(slices.Clone(st.Checks), func(c api.Check) bool { return c.Name == "redis" })
 	st.Checks = append(st.Checks, api.Check{Name: "redis", Status: api.CheckWarn, Text: d.text})
 	st.Verdict.OK = false
-	outage := describe.NewProblem(api.SubjectRedis, st.Node.Name, "", d.text)
-	outage.Outage = true
+	outage := describe.Raise(warning.Redis, st.Node.Name, d.text, "")
 	st.Verdict.Problems = slices.Concat([]api.StatusProblem{outage}, st.Verdict.Problems)
 	return st
 }

@@ -1,10 +1,8 @@
 package web
 
 import (
-	"cmp"
 	"fmt"
 	"net/url"
-	"slices"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/describe"
@@ -23,8 +21,6 @@ type Reason struct {
 	Text  Message `json:"text"`
 	State string  `json:"state"` // fail for an outage, warn for a degraded service
 	Link  string  `json:"link"`  // to the row on the overview
-
-	rank int
 }
 
 func pageTitle(st api.Status) string {
@@ -83,47 +79,39 @@ func degradedServices(st api.Status) (out []Reason) {
 	return out
 }
 
-// The ranks of outages, worst first. Members are last, because other members take over their work.
-const (
-	rankCheck = iota
-	rankLocks
-	rankService
-	rankElection
-	rankMember
-)
-
 // outages returns the reasons of the verdict, worst first.
 func outages(st api.Status) (out []Reason) {
 	for i, reason := range describe.Reasons(st.Verdict.Problems) {
 		text := reason.String()
-		id, rank := placeOf(reason)
-		r := Reason{Key: rowKey(i, id), Text: plainMessage(text), State: "fail", Link: "/#" + id, rank: rank}
-		if rank == rankCheck {
+		id := placeOf(reason)
+		r := Reason{Key: rowKey(i, id), Text: plainMessage(text), State: "fail", Link: "/#" + id}
+		if id == readinessID {
 			r.Text = parseAdvice(text) // a readiness check includes its fix
 		}
 		out = append(out, r)
 	}
-	slices.SortStableFunc(out, func(a, b Reason) int { return cmp.Compare(a.rank, b.rank) })
 	return out
 }
 
+const readinessID = "h-ready"
+
 // placeOf returns the ID of the row that r is about, or of the section if it is about several rows.
-func placeOf(r describe.Reason) (id string, rank int) {
+func placeOf(r describe.Reason) string {
 	switch {
 	case r.Kind == api.SubjectWarning:
-		return "h-warnings", rankLocks
+		return "h-warnings"
 	case r.Kind == api.SubjectService && len(r.Subjects) > 1:
-		return "services", rankService
+		return "services"
 	case r.Kind == api.SubjectService:
-		return rowID(KindService, r.Subject), rankService
+		return rowID(KindService, r.Subject)
 	case r.Kind == api.SubjectElection:
-		return rowID(KindElection, r.Subject), rankElection
+		return rowID(KindElection, r.Subject)
 	case r.Condition == api.ConditionUnseen:
-		return "unseen", rankMember
+		return "unseen"
 	case r.Kind == api.SubjectMember:
-		return rowID(KindMember, r.Subject), rankMember
+		return rowID(KindMember, r.Subject)
 	}
-	return "h-ready", rankCheck
+	return readinessID
 }
 
 // rowID returns the ID of a row on the overview. It needs no further escaping in a URL.

@@ -2,9 +2,6 @@ package commandtest
 
 import (
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,7 +14,7 @@ import (
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
-// All sections of warnings.md are generated from the constants of package warning.
+// All sections of warnings.md are generated from the table in package warning.
 func TestWarningsPageIsCurrent(t *testing.T) {
 	const file = "../manual/warnings.md"
 	page, err := os.ReadFile(file)
@@ -25,7 +22,7 @@ func TestWarningsPageIsCurrent(t *testing.T) {
 		t.Fatal(err)
 	}
 	prose, _, _ := strings.Cut(string(page), "\n## ")
-	want := prose + warningSections(t)
+	want := prose + warningSections()
 	if *update {
 		if err := os.WriteFile(file, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -35,29 +32,18 @@ func TestWarningsPageIsCurrent(t *testing.T) {
 	}
 }
 
-// warningSections returns a Markdown section for each group of constants in package warning.
-func warningSections(t *testing.T) string {
-	source, err := parser.ParseFile(token.NewFileSet(), "../../../internal/base/warning/warning.go", nil, parser.ParseComments)
-	if err != nil {
-		t.Fatal(err)
-	}
+// warningSections returns a Markdown section for each section of the table of faults.
+func warningSections() string {
 	var b strings.Builder
-	for _, decl := range source.Decls {
-		group, ok := decl.(*ast.GenDecl)
-		if !ok || group.Tok != token.CONST {
-			continue
-		}
-		var entries []string
-		for _, spec := range group.Specs {
-			constant := spec.(*ast.ValueSpec)
-			code := strings.Trim(constant.Values[0].(*ast.BasicLit).Value, `"`)
-			if constant.Comment == nil {
-				t.Errorf("the code %s has no comment that says what it means", code)
+	for _, section := range []warning.Section{warning.Problems, warning.Warnings, warning.Findings, warning.RedisFindings} {
+		fmt.Fprintf(&b, "\n## %s\n\n", section)
+		for _, f := range warning.All() {
+			if f.Section != section {
+				continue
 			}
-			entries = append(entries, fmt.Sprintf("- `%s`: %s", code, constant.Comment.Text()))
+			weight := map[warning.Severity]string{warning.Outage: " (outage)", warning.Attention: " (alert)"}[f.Severity]
+			fmt.Fprintf(&b, "- `%s`: %s%s\n", f.Code, f.Meaning, weight)
 		}
-		slices.SortFunc(entries, func(a, b string) int { return strings.Compare(strings.Split(a, "`")[1], strings.Split(b, "`")[1]) })
-		fmt.Fprintf(&b, "\n## %s\n%s", group.Doc.Text(), strings.Join(entries, ""))
 	}
 	return b.String()
 }
@@ -73,7 +59,7 @@ func TestEveryCauseOfTheBackendIsExported(t *testing.T) {
 	}
 }
 
-// A code that does not come from a constant is a string literal, or is derived from a Redis error.
+// A code that does not come from the table is a string literal, or is derived from a Redis error.
 func TestEveryWarningCodeIsInTheManual(t *testing.T) {
 	var codes []string
 	for _, cause := range findLines(t, "../../../lockclient/errors.go", `\tCause\w+ +Cause = "([^"]+)".*`) {
@@ -97,7 +83,7 @@ func TestEveryWarningCodeIsInTheManual(t *testing.T) {
 	}
 	for _, code := range codes {
 		if manual.Warning(code) == "" {
-			t.Errorf("the code %s is not in the manual: declare it in package warning, and use that constant", code)
+			t.Errorf("the code %s is not in the manual: declare it in package warning, and use its name there", code)
 		}
 	}
 }

@@ -42,15 +42,3 @@ func TestInstanceWithPortOmitsRedundantID(t *testing.T) {
 		}
 	}
 }
-
-func TestRunProblemsCountsJobsAndElectionsThatNeedAttention(t *testing.T) {
-	for want, problems := range map[string][]api.ExpectedName{
-		"1 job needs attention":               {{Problem: api.RunFailed}},
-		"2 elections need attention":          {{Problem: api.RunFailing}, {Problem: api.RunNoCandidates}},
-		"1 job and 1 election need attention": {{Problem: api.RunOverdue}, {Problem: api.RunFailing}},
-	} {
-		if got := describe.RunProblems(problems); got != want {
-			t.Errorf("RunProblems() = %q, want %q", got, want)
-		}
-	}
-}

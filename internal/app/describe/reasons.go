@@ -1,9 +1,12 @@
 package describe
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // MaxHeadlineReasons bounds the reasons in the verdict's sentence, so that it fits two lines of a terminal.
@@ -12,6 +15,26 @@ const MaxHeadlineReasons = 3
 // NewProblem returns a problem with its key.
 func NewProblem(kind api.SubjectKind, subject string, condition api.Condition, text string) api.StatusProblem {
 	return api.StatusProblem{Key: string(kind) + "/" + subject, Kind: kind, Subject: subject, Condition: condition, Text: text}
+}
+
+// Raise returns the problem that subject has the fault with this code.
+func Raise(code, subject, text, fix string) api.StatusProblem {
+	fault := warning.Of(code)
+	p := NewProblem(cmp.Or(api.SubjectKind(fault.Kind), api.SubjectWarning), subject, api.Condition(fault.Condition), text)
+	p.Code = code
+	p.Fix = fix
+	p.Outage = fault.Severity == warning.Outage
+	return p
+}
+
+// NeedsFix reports whether v has an outage that will not end with Redis's pause of locks.
+func NeedsFix(v api.Verdict) bool {
+	return slices.ContainsFunc(v.Problems, func(p api.StatusProblem) bool { return p.Outage && !p.Paused })
+}
+
+// Disproves reports whether one of warnings contradicts claim.
+func Disproves(warnings []api.Warning, claim warning.Claim) bool {
+	return slices.ContainsFunc(warnings, func(w api.Warning) bool { return warning.Of(w.Code).Disproves == claim })
 }
 
 // A Reason is one sentence of a verdict. It has the fields of its first problem, but a Text about all of them.
