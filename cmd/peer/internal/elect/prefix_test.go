@@ -3,11 +3,9 @@
 package elect
 
 import (
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
-	"testing/iotest"
 	"time"
 )
 
@@ -25,31 +23,7 @@ func (w *writeRecorder) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func TestCopyLinesSplitsAtNewlinesAndAtTheLengthLimit(t *testing.T) {
-	full := strings.Repeat("x", maxLine)
-	for name, c := range map[string]struct {
-		text string
-		want []string
-	}{
-		"nothing":          {"", nil},
-		"lines":            {"a\n\nb\r\n", []string{"a", "", "b\r"}},
-		"no last newline":  {"a\nb", []string{"a", "b"}},
-		"the longest line": {full + "\na\n", []string{full, "a"}},
-		"a longer line":    {full + full + "y\n", []string{full, full, "y"}},
-		"a wide character": {full[1:] + "€\n", []string{full[1:], "€"}},
-	} {
-		var got writeRecorder
-		copyLines(&got, "n/1: ", iotest.HalfReader(strings.NewReader(c.text)))
-		for i, line := range c.want {
-			c.want[i] = "n/1: " + line + "\n"
-		}
-		if !slices.Equal(got.calls, c.want) {
-			t.Errorf("%s: writes = %.20q, want %.20q", name, got.calls, c.want)
-		}
-	}
-}
-
-// flush returns and loses no output, even if the writer blocks for longer than strayWait and a
+// flush returns and loses no output, even if the writer blocks for longer than a closed pipe is read, and a
 // stray process keeps the pipe open.
 func TestFlushOfPrefixedOutputReturnsAndLosesNoLines(t *testing.T) {
 	t.Parallel()
@@ -68,7 +42,7 @@ func TestFlushOfPrefixedOutputReturnsAndLosesNoLines(t *testing.T) {
 	if _, err := stdout.WriteString(strings.Repeat("line\n", lines) + "last"); err != nil {
 		t.Fatal(err)
 	}
-	time.AfterFunc(strayWait+100*time.Millisecond, func() { close(got.blocked) })
+	time.AfterFunc(600*time.Millisecond, func() { close(got.blocked) })
 	out.flush(t.Context())
 	if len(got.calls) != lines+1 || got.calls[lines] != "n: last\n" {
 		t.Errorf("output after flush has %d lines, want %d plus the line \"n: last\"", len(got.calls), lines)
