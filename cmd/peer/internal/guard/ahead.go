@@ -21,7 +21,7 @@ type Ahead struct {
 	waiting *idleGuard
 }
 
-// Prepare starts the guard process unless it is running already. It uses cfg.Title, cfg.Stdin,
+// Prepare starts the guard process unless it is running already. It uses cfg.Title, cfg.Dir, cfg.Stdin,
 // cfg.Output, cfg.Stderr and cfg.Conn, and cfg.Hold, the handle of the lock: if this process dies
 // before Start, the guard releases the lock. The other fields of cfg may still change. Errors are
 // reported later, by Start.

@@ -59,6 +59,7 @@ type Config struct {
 	Path   string        // the executable, as exec.LookPath found it
 	Args   []string      // the arguments, including the program's name
 	Env    []string      // the environment of the command and of the guard
+	Dir    string        // the working directory of both; empty means this process's own
 	Stdin  *os.File      // the command's standard input; nil means this process's own
 	Output *os.File      // the command's standard output and error; nil means this process's own
 	Stderr *os.File      // the command's standard error, if that is not Output

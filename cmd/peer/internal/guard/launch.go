@@ -82,6 +82,7 @@ func launch(cfg Config, orders, reports *os.File) (int, error) {
 	// descriptors that other processes share.
 	pid, _, err := syscall.StartProcess(program, []string{Name, cfg.Title}, &syscall.ProcAttr{
 		Env:   slices.Concat([]string{singleCPUEnv}, cfg.Env, []string{pipesVar + "=" + strings.Join(nums, ",")}),
+		Dir:   cfg.Dir,
 		Files: files,
 		Sys:   &syscall.SysProcAttr{Setpgid: true},
 	})

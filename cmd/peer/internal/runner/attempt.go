@@ -4,7 +4,6 @@ package runner
 
 import (
 	"cmp"
-	"os"
 	"slices"
 	"syscall"
 	"time"
@@ -32,14 +31,6 @@ type Attempt struct {
 
 	// KeepsLockAfter reports whether Run leaves the lock held after it has ended with err. It may be nil.
 	KeepsLockAfter func(err error) bool
-}
-
-// Streams are the standard files of COMMAND. It inherits those that are nil.
-type Streams struct {
-	Stdin  *os.File
-	Output *os.File // standard output and error
-	// OpenOutput replaces Output if it is set. It is called for each guard, which may be started in advance.
-	OpenOutput func() (stdout, stderr *os.File, err error)
 }
 
 // AttemptOptions say how an Attempt differs from that of `peer lock`.
@@ -113,8 +104,13 @@ func (p *guardProcesses) Start(cfg guard.Config) (guarded, error) {
 // With tie, the lock is released once this process, the guard and COMMAND have all ended.
 func (a *Attempt) guardConfig(title string, tie locker.Tie) (cfg guard.Config, err error) {
 	cfg = guard.Config{
-		Title: title, Env: a.systemd.Environ(a.spec.Environ).ForChild(), Stdin: a.streams.Stdin, Output: a.streams.Output,
+		Title: title, Dir: a.spec.Dir, Env: a.systemd.Environ(a.spec.Environ).ForChild(), Stdin: a.streams.Stdin, Output: a.streams.Output,
 		Hold: tie.Handle, Conn: tie.Conn,
+	}
+	if a.streams.OpenInput != nil {
+		if cfg.Stdin, err = a.streams.OpenInput(); err != nil {
+			return cfg, err
+		}
 	}
 	if a.streams.OpenOutput != nil {
 		cfg.Output, cfg.Stderr, err = a.streams.OpenOutput()

@@ -37,7 +37,7 @@ type Foreground struct {
 
 // OpenForeground returns a Foreground, which connects at its first Acquire. The caller must close it.
 func OpenForeground(ctx context.Context, connector locker.Connector, spec *Spec, steps Steps) *Foreground {
-	f := &Foreground{attempt: NewAttempt(spec, nil, AttemptOptions{}), sigs: CatchSignals("")}
+	f := &Foreground{attempt: NewAttempt(spec, nil, AttemptOptions{Streams: spec.Streams}), sigs: CatchSignals("")}
 	spec.UnignoreStopSignal()
 	f.attempt.steps = steps
 	f.attempt.openLocks = func() (locker.Locker, error) {
