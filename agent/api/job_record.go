@@ -50,6 +50,9 @@ type JobCommand struct {
 	Exact string `json:"exact"` // the digest of the arguments
 	// Loose has digests that leave out what usually differs between hosts. One match is enough.
 	Loose []string `json:"loose,omitempty"`
+	// Line replaces Loose for a line of `peer cron`. Such a line is never compared with a `peer job` on another host,
+	// because the hosts move a job into the file one at a time.
+	Line []string `json:"line,omitempty"`
 }
 
 // JobState answers GET /v1/jobs/{name}/record. Its fields were read at one instant.

@@ -23,6 +23,16 @@ func commandOf(args []string, uid int, hostNames ...string) api.JobCommand {
 	return api.JobCommand{UID: uid, Exact: digest(args), Loose: slices.Compact([]string{digest(words), digest(withoutHost)})}
 }
 
+// asLine returns c as the command of a line of `peer cron`.
+func asLine(c api.JobCommand) api.JobCommand {
+	return api.JobCommand{UID: c.UID, Exact: c.Exact, Line: c.Loose}
+}
+
+// areUnlike reports whether both sides have digests, and none in common.
+func areUnlike(ours, theirs []string) bool {
+	return len(ours) > 0 && len(theirs) > 0 && !slices.ContainsFunc(theirs, func(digest string) bool { return slices.Contains(ours, digest) })
+}
+
 // wordsOf returns the runs of letters in text. Digits are left out, because they are often a date or a host's number.
 func wordsOf(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return !unicode.IsLetter(r) })
@@ -50,7 +60,6 @@ func digest(words []string) string {
 // the users may differ, and so may the digits and the host's name in the arguments.
 func (s *start) otherCommand(run api.JobRun) string {
 	theirs := run.Command
-	isAlike := func(digest string) bool { return slices.Contains(s.command.Loose, digest) }
 	switch {
 	case run.ByHand || theirs.Exact == "":
 		return ""
@@ -58,7 +67,8 @@ func (s *start) otherCommand(run api.JobRun) string {
 		return fmt.Sprintf("another user (uid %d) on this host", theirs.UID)
 	case run.Node == s.node && theirs.Exact != s.command.Exact:
 		return "another command on this host"
-	case theirs.Exact != s.command.Exact && len(theirs.Loose) > 0 && !slices.ContainsFunc(theirs.Loose, isAlike):
+	case theirs.Exact == s.command.Exact:
+	case areUnlike(s.command.Loose, theirs.Loose), areUnlike(s.command.Line, theirs.Line):
 		return "another command on " + run.Node
 	}
 	return ""
