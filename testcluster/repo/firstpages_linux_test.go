@@ -173,8 +173,8 @@ func checkBasicJob(t *testing.T, lan *lan) {
 }
 
 // varying matches what differs between two runs: durations, a round trip time that is not known
-// yet, process IDs, and the weekday of a job's next run.
-var varying = regexp.MustCompile(`\b(\d[\d.]*(µs|ms|s|m))+\b|\B-\B|pid \d+|\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun)\b`)
+// yet, process IDs, and the time of a job's next run.
+var varying = regexp.MustCompile(`\b(\d[\d.]*(µs|ms|s|m))+\b|\B-\B|pid \d+|\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun) \d\d:\d\d\b`)
 
 func stableOutput(output string) string {
 	return strings.Join(strings.Fields(varying.ReplaceAllString(output, "_")), " ")

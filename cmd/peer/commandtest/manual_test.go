@@ -37,7 +37,7 @@ func TestManualPagesAreListedAndFitATerminal(t *testing.T) {
 		if !ok || !strings.HasPrefix(page, "# ") {
 			t.Errorf("topic %s has no page with a title", name)
 		}
-		if cmdline.Find(cli.App().Commands, name) != nil && name != "redis" && name != "alerts" { // these pages cover the command, or point to its help
+		if cmdline.Find(cli.App().Commands, name) != nil && !slices.Contains([]string{"redis", "alerts", "cron"}, name) { // these pages cover the command, or point to its help
 			t.Errorf("topic %s hides the help of the command with the same name", name)
 		}
 		for line := range strings.Lines(page) {
@@ -171,7 +171,7 @@ func usageErrorOf(t *testing.T, words []string, complete bool) string {
 	prepare = func(all []*cmdline.Command) {
 		for _, v := range all {
 			prepare(v.Subcommands)
-			asks := v.LookupFlag("addr") != nil && !v.RunsChild && !slices.Contains([]string{"debug", "doctor", "top"}, v.Name)
+			asks := v.LookupFlag("addr") != nil && !v.RunsChild && !slices.Contains([]string{"cron", "debug", "doctor", "top"}, v.Name)
 			switch {
 			case !complete && v.Name != "help":
 				v.RunsChild = false

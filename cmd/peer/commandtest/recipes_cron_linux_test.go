@@ -19,8 +19,8 @@ import (
 func TestCrontabRunsShellSyntaxOnOneHost(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	path := findLines(t, "../manual/cron.md", `(PATH=.*)`)[0]
-	line := findLines(t, "../manual/cron.md", `0 3 \* \* \* (.*)`)[0]
+	path := findLines(t, "../manual/scheduling.md", `(PATH=.*)`)[0]
+	line := findLines(t, "../manual/scheduling.md", `0 3 \* \* \* (.*)`)[0]
 	for command, wantCode := range map[string]int{
 		"echo data | cat >file":                        0,
 		"echo data >>file; false && echo prune >>file": 1,
@@ -32,7 +32,7 @@ func TestCrontabRunsShellSyntaxOnOneHost(t *testing.T) {
 		if err := os.Symlink(requireTool(t, "peer"), filepath.Join(dir, "peer")); err != nil {
 			t.Fatal(err)
 		}
-		env := append(peerLock(t, testredis.StartAny(t)).Env, strings.Replace(path, "/usr/local/bin", dir, 1))
+		env := append(peerLock(t, testredis.StartAny(t)).Env, "SHELL=/bin/sh", strings.Replace(path, "/usr/local/bin", dir, 1))
 		skipCode := 0
 		if wantCode != 0 {
 			skipCode = exit.Timeout
@@ -56,8 +56,8 @@ func TestCrontabRunsShellSyntaxOnOneHost(t *testing.T) {
 func TestSecondJobNeedsItsOwnName(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()
-	line := findLines(t, "../manual/cron.md", `0 3 \* \* \* (.*)`)[0]
-	env := peerLock(t, testredis.StartAny(t)).Env
+	line := findLines(t, "../manual/scheduling.md", `0 3 \* \* \* (.*)`)[0]
+	env := append(peerLock(t, testredis.StartAny(t)).Env, "SHELL=/bin/sh")
 	for _, job := range []struct{ name, command, want string }{
 		{"nightly", "echo backup", "backup\n"},
 		{"nightly", "echo invoices", "peer: job: COMMAND did not run, because another command on this host has taken the name nightly"},
@@ -73,7 +73,7 @@ func TestSecondJobNeedsItsOwnName(t *testing.T) {
 
 // A PATH line also applies to all later jobs in the crontab, which may rely on Debian's directories.
 func TestCrontabsKeepTheSystemsPath(t *testing.T) {
-	for _, page := range []string{"cron.md", "monitoring.md"} {
+	for _, page := range []string{"cron.md", "scheduling.md", "monitoring.md"} {
 		dirs := filepath.SplitList(findLines(t, "../manual/"+page, `PATH=(.*)`)[0])
 		for want := range strings.FieldsSeq("/usr/local/sbin /usr/local/bin /usr/sbin /usr/bin /sbin /bin") {
 			if !slices.Contains(dirs, want) {

@@ -263,7 +263,7 @@ const redisOutage = 20 * time.Second
 
 func TestRecipeForCronRunsTheJobOnce(t *testing.T) {
 	t.Parallel()
-	for source, r := range map[string]recipe{"manual": manualRecipe(t, "cron", "nightly"), "help": helpRecipe(t, "job", "nightly"), "v0.12.0": oldCronRecipe()} {
+	for source, r := range map[string]recipe{"manual": manualRecipe(t, "scheduling", "nightly"), "help": helpRecipe(t, "job", "nightly"), "v0.12.0": oldCronRecipe()} {
 		for _, moment := range []string{"before", "during", "at the end of"} {
 			t.Run(fmt.Sprintf("%s, Redis restarts %s the job", source, moment), func(t *testing.T) {
 				f := newFleet(t)

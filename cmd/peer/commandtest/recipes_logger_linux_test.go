@@ -23,17 +23,31 @@ const privateCron = `
 	crontab -
 	exec cron -f`
 
+// startPrivateCron runs privateCron until the test ends.
+func startPrivateCron(t *testing.T, syslog, crontab string) {
+	requireTool(t, "cron")
+	unshare := []string{"--mount", "--pid", "--fork", "--kill-child"}
+	if err := exec.Command("unshare", append(unshare, "true")...).Run(); err != nil {
+		testenv.Unavailable(t, "netns", "a private cron needs root: "+err.Error())
+	}
+	cron := exec.Command("unshare", append(unshare, "sh", "-ec", privateCron, syslog)...)
+	cron.Stdin = strings.NewReader(crontab)
+	cron.Stderr = t.Output()
+	if err := cron.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		_ = cron.Process.Kill()
+		_ = cron.Wait() // the error only reports the signal
+	})
+}
+
 // Under real cron, a job hangs until --at-most. The log gets its output, that of its cleanup, and
 // the reason for the stop.
 func TestLoggerEndingKeepsTheOutputOfAStoppedJob(t *testing.T) {
 	slow.Full(t)
 	t.Parallel()
-	requireTool(t, "cron")
 	requireTool(t, "logger")
-	unshare := []string{"--mount", "--pid", "--fork", "--kill-child"}
-	if err := exec.Command("unshare", append(unshare, "true")...).Run(); err != nil {
-		testenv.Unavailable(t, "netns", "a private cron needs root: "+err.Error())
-	}
 	dir := testenv.ShortDir(t)
 	syslog, err := net.ListenPacket("unixgram", filepath.Join(dir, "log"))
 	if err != nil {
@@ -47,22 +61,13 @@ func TestLoggerEndingKeepsTheOutputOfAStoppedJob(t *testing.T) {
 	if err := os.Symlink(requireTool(t, "peer"), filepath.Join(dir, "peer")); err != nil {
 		t.Fatal(err)
 	}
-	const page = "../manual/cron.md"
+	const page = "../manual/scheduling.md"
 	crontab := []string{
 		`MAILTO=""`, "PEER_CONFIG=" + os.DevNull, "PEER_REDIS_URL=redis://" + testredis.StartAny(t).Addr(),
 		strings.Replace(findLines(t, page, `(PATH=.*)`)[0], "/usr/local/bin", dir, 1),
 		"@reboot " + strings.Replace(findLines(t, page, `0 3 \* \* \* (.*)`)[0], "6h", "3s", 1) + " " + findLines(t, page, ".*`(2>&1 \\| logger[^`]*)`.*")[0],
 	}
-	cron := exec.Command("unshare", append(unshare, "sh", "-ec", privateCron, syslog.LocalAddr().String())...)
-	cron.Stdin = strings.NewReader(strings.Join(crontab, "\n") + "\n")
-	cron.Stderr = t.Output()
-	if err := cron.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		_ = cron.Process.Kill()
-		_ = cron.Wait() // the error only reports the signal
-	}()
+	startPrivateCron(t, syslog.LocalAddr().String(), strings.Join(crontab, "\n")+"\n")
 
 	_ = syslog.SetReadDeadline(time.Now().Add(time.Minute))
 	var log strings.Builder

@@ -17,7 +17,7 @@ var files embed.FS
 // Topics are the names of the pages, in the order in which a new user needs them.
 var Topics = []string{
 	"start", "moving", "install", "systemd", "kubernetes", "autoscaling", "configuration", "network", "security", "membership", "keys",
-	"discovery", "checks", "dns", "consul", "balancing", "locking", "cron", "leaders", "runs", "redis", "outages",
+	"discovery", "checks", "dns", "consul", "balancing", "locking", "cron", "scheduling", "leaders", "runs", "redis", "outages",
 	"python", "node", "go", "clients", "testing", "http", "troubleshooting", "warnings", "monitoring", "alerts", "metrics", "capacity",
 	"upgrading", "declined",
 }

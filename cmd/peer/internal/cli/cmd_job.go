@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/app/schedule"
 )
 
 var jobDefaults = lockDefaults{connectWait: lockinfo.JobConnectWait, ttl: lockinfo.JobTTL, stopTimeout: runner.DefaultStopTimeout}
@@ -21,7 +22,9 @@ func jobCommand() *cmdline.Command {
 		Synopsis: "(--expect CRON [--attempts N] | --at-least DURATION [--expect WHEN] | --now) [--at-most DURATION] NAME -- COMMAND ARG...",
 		Summary:  "run a scheduled job on only one host",
 		Description: `
-Start this command from cron or a timer on every host, and pass the schedule in --expect. For
+For the jobs of a crontab, ` + "`peer cron`" + ` is simpler, because it needs no change to their lines.
+
+Start this command from a timer or cron on every host, and pass the schedule in --expect. For
 each scheduled time, the first host runs COMMAND, as under ` + "`peer lock`" + `. The others exit with
 status 0, and print nothing unless they are on a terminal. They exit with 75 instead if that
 run has failed, if another command has the same NAME, or if --expect does not match the
@@ -35,29 +38,39 @@ run a job by hand, use --now.
 For a job without a cron schedule, pass --at-least instead. Choose a time that is longer than
 the difference between the hosts' start times, and shorter than the interval between runs.
 
-COMMAND runs without a shell. Put any pipe, >, && or ; inside sh -c '...', because outside the
-quotes it runs on every host. For failed and missed runs, see ` + "`peer help runs`.",
+COMMAND runs without a shell. Put any pipe, >, && or ; inside $SHELL -c '...', because outside
+the quotes it runs on every host. For failed and missed runs, see ` + "`peer help runs`.",
 		Examples: `
 			# every night; the status warns if it fails, or does not start
-			peer job --at-most 6h --expect '0 3 * * *' nightly -- sh -c 'backup'
+			peer job --at-most 6h --expect '0 3 * * *' nightly -- $SHELL -c 'backup'
 			# every minute
 			peer job --at-most 10m --expect '* * * * *' orders -- ./export.sh
 			# if it fails or its host dies, retry it on another host
 			peer job --attempts 3 --expect '0 3 * * *' backup -- ./backup.sh
 			# by hand, after you have fixed the cause of a failure
 			peer job --now backup -- ./backup.sh`,
-		ExitCodes: []int{exit.Unavailable, exit.Timeout, exit.LockLost, exit.Refused, exit.Config, exit.Overran, exit.NotRunnable, exit.NotFound, exit.Signal},
-		Group:     groupLock,
-		Page:      "cron",
-		RunsChild: true,
-		Flags: append(lockFlags(jobDefaults),
-			cmdline.Flag{Name: "attempts", Kind: cmdline.Int, Usage: "run each scheduled time up to `N` times, until a run succeeds (default 1)"},
-			cmdline.Flag{Name: "now", Kind: cmdline.Switch, Usage: "run the job by hand, as soon as its lock is free; this uses up no scheduled time"},
-		),
+		ExitCodes:   []int{exit.Unavailable, exit.Timeout, exit.LockLost, exit.Refused, exit.Config, exit.Overran, exit.NotRunnable, exit.NotFound, exit.Signal},
+		Group:       groupLock,
+		Page:        "scheduling",
+		RunsChild:   true,
+		Flags:       jobFlags(),
 		AbsentFlags: absentJobFlags(),
 		Args:        []cmdline.Arg{{Name: "NAME", Complete: completeLocks}},
 		Run:         jobAction(runJob),
 	}
+}
+
+// jobFlags returns the flags of `peer job`, beginning with those that most jobs need.
+func jobFlags() []cmdline.Flag {
+	flags := append(lockFlags(jobDefaults),
+		cmdline.Flag{Name: "attempts", Kind: cmdline.Int, Usage: "run each scheduled time up to `N` times, until a run succeeds (default 1)"},
+		cmdline.Flag{Name: "now", Kind: cmdline.Switch, Usage: "run the job by hand, as soon as its lock is free; this uses up no scheduled time"},
+	)
+	for _, name := range slices.Backward([]string{"expect", "at-most", "attempts", "now"}) {
+		i := slices.IndexFunc(flags, func(f cmdline.Flag) bool { return f.Name == name })
+		flags = slices.Concat(flags[i:i+1], flags[:i], flags[i+1:])
+	}
+	return flags
 }
 
 // absentJobFlags has the advice for a user who converts a line with `peer lock`.
@@ -74,21 +87,32 @@ func runJob(inv *invocation) error {
 	if err != nil {
 		return err
 	}
+	spec, options, err := parseJob(inv, expect)
+	if err != nil {
+		return err
+	}
+	return startJob(inv, spec, options)
+}
+
+// parseJob checks the flags and arguments of a job with the schedule expect.
+func parseJob(inv *invocation, expect schedule.Schedule) (*runner.Spec, job.Options, error) {
 	due, hasTimes := expect.OccurrenceAt(time.Now())
 	runsOncePerTime := hasTimes && !inv.IsSet("at-least")
 	options, err := jobOptions(inv, runsOncePerTime)
 	if err != nil {
-		return err
+		return nil, options, err
 	}
 	spec, err := parseLockFlags(inv)
 	if err != nil {
-		return err
+		return nil, options, err
 	}
 	if runsOncePerTime {
-		if err := fitToInterval(inv, spec, due.Interval()); err != nil {
-			return err
-		}
+		err = fitToInterval(inv, spec, due.Interval())
 	}
+	return spec, options, err
+}
+
+func startJob(inv *invocation, spec *runner.Spec, options job.Options) error {
 	isTyped := options.ByHand || output.IsTerminal(inv.Stderr)
 	if spec.StartErr != nil && isTyped { // a typo is no failure of the job
 		return spec.StartErr

@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
+	"github.com/peerhq/peer/cmd/peer/internal/cron"
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/internal/base/naming"
 )
@@ -25,6 +26,9 @@ func Main() {
 	logging.Disable()
 	if os.Args[0] == redisGuardName {
 		os.Exit(redisGuardMain())
+	}
+	if os.Args[0] == cron.ProcessName {
+		os.Exit(cronJobMain())
 	}
 	p := cmdline.Process{Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, Environ: os.Environ()}
 	os.Exit(Run(context.Background(), p, os.Args[1:]))

@@ -65,13 +65,16 @@ type Mistake struct {
 	Line int    // 0 if it is about the whole file
 	Job  string // the name of the job that it keeps from running, if there is one
 	Text string
-	Fix  string
+	Fix  string // empty if Text has it, as for the flags of a marker
 }
 
 // In describes m as a mistake in the file at path.
 func (m Mistake) In(path string) string {
 	if m.Line > 0 {
 		path = fmt.Sprintf("%s:%d", path, m.Line)
+	}
+	if m.Fix == "" {
+		return path + ": " + m.Text
 	}
 	return fmt.Sprintf("%s: %s; %s", path, m.Text, m.Fix)
 }

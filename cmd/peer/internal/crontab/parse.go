@@ -119,7 +119,7 @@ func (p *parser) parseJob(line string) {
 		return
 	case len(job.Flags) > 0:
 		if err := p.host.CheckFlags(job); err != nil {
-			mistake = Mistake{Line: m.line, Text: err.Error(), Fix: "correct the marker of " + job.Name}
+			mistake = Mistake{Line: m.line, Text: fmt.Sprintf("in the marker of %s: %.300v", job.Name, err)}
 		}
 	}
 	if mistake.Text != "" {

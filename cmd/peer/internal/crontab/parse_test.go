@@ -139,7 +139,7 @@ var mistakeCases = []struct{ text, want string }{
 	{"# peer:\n* * * * * true", "f:3: the marker does not begin with a name"},
 	{"# peer: --attempts 2 a\n* * * * * true", "f:3: the marker does not begin with a name"},
 	{"# peer: 'a'\n* * * * * true", `f:3: "'a'" cannot be a job's name`},
-	{"# peer: a --wait 1s\n* * * * * true", "f:3: unknown flag; correct the marker of a"},
+	{"# peer: a --wait 1s\n* * * * * true", "f:3: in the marker of a: unknown flag"},
 	{"# peer: a\n@reboot true", "f:4: @reboot has no time that the hosts share; keep this line in each host's own crontab"},
 	{"# peer: a\n@every 1h true", `f:4: "@every" is none of @hourly`},
 	{"# peer: a\n61 * * * * true", `f:4: "61" is no valid minute (0 to 59)`},
