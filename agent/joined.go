@@ -29,6 +29,25 @@ func (ms *membership) requireJoined() error {
 	return nil
 }
 
+// dialWait is how long an agent that knows of no other member waits for members that dial it, because its host may have
+// been rebuilt. They dial a missing seed about every two seconds, and then need one exchange.
+const dialWait = 10 * time.Second
+
+// knowsJury reports whether the view has all members with which this agent must compare its Redis.
+func (ms *membership) knowsJury() bool {
+	cs := ms.cluster.Stats()
+	if cs.Joined || ms.aloneAfterElapsed() {
+		return true
+	}
+	return time.Since(ms.started) >= dialWait && !knowsOthers(ms.cluster.View(), cs)
+}
+
+// knowsOthers reports whether the agent sees or remembers another member, or has a seed that may be one.
+func knowsOthers(v *cluster.View, cs cluster.Stats) bool {
+	hasOtherSeed := slices.ContainsFunc(cs.Seeds, func(s cluster.SeedStat) bool { return !s.Self })
+	return len(v.Members) > 1 || len(cs.Unseen) > 0 || hasOtherSeed
+}
+
 // aloneAfterElapsed reports whether the agent has run for longer than the alone_after setting, the
 // time after which an agent that finds no other member serves as a cluster of one.
 func (ms *membership) aloneAfterElapsed() bool {

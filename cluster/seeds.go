@@ -13,6 +13,7 @@ type SeedStat struct {
 	Addr   string
 	LastOK time.Time // when another peer last answered; zero if none has
 	Err    error     // of the last attempt, nil if it succeeded
+	Self   bool      // the last attempt reached only this peer
 }
 
 func (c *Cluster) seedStats() (out []SeedStat) {

@@ -55,7 +55,7 @@ func (c *Client) refusal() error {
 	if errors.Is(reason, ErrUncompared) {
 		return asUnavailable(&backend.Error{
 			Addr: c.store.Addr, Cause: string(CauseUncompared), Action: backend.Retry, Err: reason,
-			Fix: "start another member, or run `peer status` to see why the agent has not joined; a host that runs alone needs alone_after",
+			Fix: "start another member, or run `peer status` to see why the agent has not joined; if the others are gone for good, set alone_after and restart the agent",
 		}, "")
 	}
 	return asUnavailable(&backend.Error{

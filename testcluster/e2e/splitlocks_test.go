@@ -166,7 +166,7 @@ func TestHostThatCannotJoinGrantsLocksOnlyIfItsRedisIsKnown(t *testing.T) {
 		"it has agreed before":     {"aa", nil, "+"},
 		"it has differed before":   {"ab", nil, "?"},
 		"its settings are new":     {"aa", prefix("b"), "?"},
-		"it has no seeds any more": {"ab", func(s *testcluster.Spec) { s.Join = nil }, "+"},
+		"it only remembers others": {"ab", func(s *testcluster.Spec) { s.Join = nil }, "?"},
 		"it may run alone": {"ab", func(s *testcluster.Spec) {
 			s.Config = func(c *agent.Config) { c.AloneAfter = 30 * time.Second }
 		}, "+"},
@@ -187,6 +187,72 @@ func TestHostThatCannotJoinGrantsLocksOnlyIfItsRedisIsKnown(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestLoneHostGrantsLocksAfterItHasWaitedForMembersThatDialIt(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		n := startWithPrefixes(w, "a")[0]
+		if got := granting(w, n); got != "+" {
+			w.Errorf("without seeds and with a new data dir, the result is %s, want +", got)
+		}
+		ownAddr := n.Addr()
+		n.Stop()
+		n.Restart(func(s *testcluster.Spec) {
+			s.Join = []string{ownAddr}
+			s.Config = func(c *agent.Config) { c.Redis.Prefix = "b" }
+		})
+		w.Sleep(6 * time.Second)
+		if got, text := granting(w, n), w.Status(n).Verdict.Text; got != "?" || strings.Contains(text, "locks ok") {
+			w.Errorf("within ten seconds, the result is %s and the headline %q, want ? and no claim about locks", got, text)
+		}
+		w.Sleep(3 * time.Second)
+		if got := granting(w, n); got != "+" {
+			w.Errorf("after ten seconds, the result is %s, want +", got)
+		}
+	})
+}
+
+// All hosts have the first one as their seed. It returns with the wrong prefix, either with its data dir and without
+// seeds, or rebuilt.
+func TestFirstHostWithTheWrongRedisNeverGrantsALock(t *testing.T) {
+	for _, isRebuilt := range []bool{false, true} {
+		for _, isKilled := range []bool{false, true} {
+			for _, absence := range []time.Duration{0, 5 * time.Second, 10 * time.Minute} {
+				t.Run(fmt.Sprintf("rebuilt=%v killed=%v absence=%v", isRebuilt, isKilled, absence), func(t *testing.T) {
+					testcluster.Virtual(t, func(w *testcluster.World) {
+						nodes := startWithPrefixes(w, "aaa")
+						first := nodes[0]
+						ownAddr := first.Addr()
+						w.Sleep(10 * time.Second)
+						if isKilled {
+							first.Kill()
+						} else {
+							first.Stop()
+						}
+						w.Sleep(absence)
+						first.Restart(func(s *testcluster.Spec) {
+							s.Config = func(c *agent.Config) {
+								c.Redis.Prefix = "b"
+								if isRebuilt {
+									c.Join = []string{ownAddr}
+									c.DataDir = "none"
+								}
+							}
+						})
+						for range 20 {
+							if granting(w, first) == "+" {
+								w.Fatal("the wrong host has granted a lock")
+							}
+							w.Sleep(time.Second)
+						}
+						if got := granting(w, nodes...); got != "-++" {
+							w.Errorf("the members that grant locks are %s, want -++", got)
+						}
+					})
+				})
+			}
+		}
 	}
 }
 

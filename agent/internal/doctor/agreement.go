@@ -30,7 +30,9 @@ type AgreementConfig struct {
 }
 
 // OpenAgreement reads the stored result. It always leaves a file, because a used data dir without one
-// dates from v0.18.0 or earlier, and counts as agreed.
+// predates this format, and counts as agreed.
+//
+// Only the first host of a new cluster needs no comparison: it has neither seeds nor a used data dir.
 func OpenAgreement(cfg AgreementConfig) *Agreement {
 	cfg.File.Name = "redis-agreement.json"
 	cfg.File.Schema = "peer.redis-agreement/v1"
@@ -40,7 +42,8 @@ func OpenAgreement(cfg AgreementConfig) *Agreement {
 		isKnown = stored.Agreed && stored.Keyspace == cfg.Keyspace
 	}
 	a := &Agreement{keyspace: cfg.Keyspace, file: file}
-	a.record(isKnown || !cfg.HasSeeds)
+	isFirstHost := !cfg.HasSeeds && !cfg.Restarted && stored == nil
+	a.record(isKnown || isFirstHost)
 	return a
 }
 

@@ -191,7 +191,7 @@ func (dr *Doctor) watchSplits(ctx context.Context) {
 		case <-time.After(interval - jitter):
 		}
 		// Before the join, the view may lack most jurors. And without Redis, nothing can be compared.
-		canCompare := dr.cfg.HasJoined() && dr.cfg.Locks.Stats().Up
+		canCompare := dr.cfg.KnowsJury() && dr.cfg.Locks.Stats().Up
 		if dr.awaitsComparison() && !canCompare {
 			continue
 		}

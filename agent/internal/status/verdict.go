@@ -60,6 +60,8 @@ func headline(s api.Status, v *cluster.View, reasons []describe.Reason) string {
 	switch redis := lockinfo.RedisStateOf(s.Locks.Backend); {
 	case redis == lockinfo.RedisNone:
 		parts = append(parts, "no locks")
+	case redis == lockinfo.RedisUp && s.Locks.Backend.Uncompared:
+		parts = append(parts, "new locks wait for another member")
 	case redis == lockinfo.RedisUp && !describe.Disproves(s.Warnings, warning.LocksWork):
 		parts = append(parts, "locks ok")
 	}

@@ -36,6 +36,7 @@ type SeedStat struct {
 	Addr   string
 	LastOK time.Time // when another peer last answered; zero if none has
 	Err    error     // error of the last attempt; nil if it succeeded
+	Self   bool      // the last attempt reached only this peer
 }
 
 // seedList is the list of configured seeds.
@@ -161,7 +162,7 @@ func (j *Joiner) Seeds() (out []SeedStat) {
 		if hideSelf && s.isSelf() {
 			continue
 		}
-		out = append(out, SeedStat{Addr: s.seed.String(), LastOK: s.lastOK, Err: s.lastErr})
+		out = append(out, SeedStat{Addr: s.seed.String(), LastOK: s.lastOK, Err: s.lastErr, Self: s.isSelf()})
 	}
 	return out
 }
