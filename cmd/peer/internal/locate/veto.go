@@ -3,6 +3,7 @@ package locate
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -22,6 +23,9 @@ type agentVeto struct {
 	mu      sync.Mutex
 	status  api.Status
 	askedAt time.Time
+	// refusal is the verdict of the last status with the command's keyspace. An agent that is down, or that has
+	// moved to another Redis, therefore lifts none.
+	refusal error
 }
 
 // agentStatus returns a recent status of this host's agent, or the zero value if there is none.
@@ -31,6 +35,9 @@ func (v *agentVeto) agentStatus(ctx context.Context) api.Status {
 	if time.Since(v.askedAt) > v.maxAge() {
 		v.status = v.ask(ctx)
 		v.askedAt = time.Now()
+		if backend := v.status.Locks.Backend; backend.Keyspace == v.keyspace {
+			v.refusal = refusalOf(backend)
+		}
 	}
 	return v.status
 }
@@ -55,10 +62,18 @@ func (v *agentVeto) maxAge() time.Duration {
 
 // reason is a lockclient.Config.Veto.
 func (v *agentVeto) reason() error {
-	backend := v.agentStatus(context.Background()).Locks.Backend
+	agentKeyspace := v.agentStatus(context.Background()).Locks.Backend.Keyspace
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	hasMoved := agentKeyspace != "" && agentKeyspace != v.keyspace
+	if v.refusal != nil && hasMoved {
+		return fmt.Errorf("this host's agent has moved from %s to %s, so restart this command with the new settings", v.keyspace, agentKeyspace)
+	}
+	return v.refusal
+}
+
+func refusalOf(backend api.LockBackend) error {
 	switch {
-	case backend.Keyspace != v.keyspace:
-		return nil
 	case backend.Differs != "":
 		return errors.New(backend.Differs)
 	case backend.Uncompared:
