@@ -37,6 +37,7 @@ func parseCron(text string) (*cron.SpecSchedule, error) {
 	if text == "@reboot" {
 		return &cron.SpecSchedule{}, nil
 	}
+	text, _ = cutRandomRanges(text)
 	debian, ok := parseDebian(text)
 	if !ok {
 		return parseExtended(text)

@@ -16,7 +16,8 @@ const clockSkew = 30 * time.Second
 type stored struct {
 	Cron          string `json:"cron,omitempty"` // empty for a duration
 	MinHoldMS     int64  `json:"at_least_ms,omitempty"`
-	ConnectWaitMS int64  `json:"connect_wait_ms,omitempty"`
+	// MaxDelayMS is how long a start may be held up: by --connect-wait, and by a random range in Cron.
+	MaxDelayMS int64 `json:"connect_wait_ms,omitempty"`
 	storedZone
 }
 
@@ -39,10 +40,12 @@ func (s Schedule) Expectation(start time.Time, minHold, connectWait time.Duratio
 		if due.IsZero() {
 			return Expectation{Expect: lockclient.ExpectNever}
 		}
-		expect = due.Sub(start) + cronLateness + connectWait
+		_, spread := cutRandomRanges(s.expression)
+		maxDelay := connectWait + spread
+		expect = due.Sub(start) + cronLateness + maxDelay
 		record.Cron = s.expression
 		record.MinHoldMS = minHold.Milliseconds()
-		record.ConnectWaitMS = connectWait.Milliseconds()
+		record.MaxDelayMS = maxDelay.Milliseconds()
 	}
 	text, _ := json.Marshal(record) // strings and numbers cannot fail
 	return Expectation{expect, string(text)}
@@ -65,7 +68,7 @@ func Due(last lockclient.Run) (due, overdue time.Time) {
 		return time.Time{}, time.Time{}
 	}
 	zone, zoneKnown := record.load()
-	lateness := cronLateness + time.Duration(record.ConnectWaitMS)*time.Millisecond
+	lateness := cronLateness + time.Duration(record.MaxDelayMS)*time.Millisecond
 	switch {
 	case record.Cron == "":
 		return overdue.In(zone), overdue

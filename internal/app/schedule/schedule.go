@@ -56,6 +56,9 @@ func Parse(text string) (Schedule, error) {
 // Cron returns the cron expression as it was typed, or "" if s is none.
 func (s Schedule) Cron() string { return s.text }
 
+// Period returns the duration that s states, or 0 if it is none.
+func (s Schedule) Period() time.Duration { return max(s.period, 0) }
+
 // ZoneName returns the name of the zone in which s is read, or "" if it expects no runs. A zone without a name is
 // called by its offset at t.
 func (s Schedule) ZoneName(t time.Time) string {
