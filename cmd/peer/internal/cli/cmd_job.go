@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -28,8 +29,8 @@ Start this command from a timer or cron on every host, and pass the schedule in 
 each scheduled time, the first host runs COMMAND, as under ` + "`peer lock`" + `. The others exit with
 status 0, and print nothing unless they are on a terminal. They exit with 75 instead if that
 run has failed, if another command has the same NAME, or if --expect does not match the
-scheduler. For an interval below ten minutes, the defaults of --ttl and --connect-wait are at
-most a half and a third of it.
+scheduler. If --expect gives an interval below ten minutes, the default of --ttl is half of it,
+but at least twice --grace, and that of --connect-wait is at most a third of it.
 
 By default, no host repeats a failed run. With --attempts, the other hosts wait for the outcome,
 and one of them retries. COMMAND then finds the number of its attempt in PEER_JOB_ATTEMPT. To
@@ -106,8 +107,8 @@ func parseJob(inv *invocation, expect schedule.Schedule) (*runner.Spec, job.Opti
 	if err != nil {
 		return nil, options, err
 	}
-	if runsOncePerTime {
-		err = fitToInterval(inv, spec, due.Interval())
+	if interval := cmp.Or(due.Interval(), expect.Period()); interval > 0 {
+		err = fitToInterval(inv, spec, interval)
 	}
 	return spec, options, err
 }
@@ -149,7 +150,7 @@ func jobOptions(inv *invocation, runsOncePerTime bool) (job.Options, error) {
 // waits for Redis lasts until the next scheduled time.
 func fitToInterval(inv *invocation, spec *runner.Spec, interval time.Duration) error {
 	if !inv.IsSet("ttl") {
-		spec.TTL = min(spec.TTL, interval/2)
+		spec.TTL = min(spec.TTL, max(interval/2, 2*spec.Grace))
 	}
 	if !inv.IsSet("connect-wait") {
 		spec.ConnectWait = min(spec.ConnectWait, interval/3)
