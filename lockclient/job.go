@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient/internal/script"
 )
 
@@ -24,13 +25,13 @@ func (privateCalls) ReadJob(ctx context.Context, c *Client, name string) (record
 }
 
 // WriteJob replaces the record of the job name, and waits until a majority of the servers has it. It fails with
-// ErrNotHeld unless the grant with this fence holds the job's lock, or has written the present record.
-func (privateCalls) WriteJob(ctx context.Context, c *Client, name string, fence uint64, record string, lifetime time.Duration) error {
+// ErrNotHeld unless the grant with u.Fence holds the job's lock or has written the present record, or u.IsEnd applies.
+func (privateCalls) WriteJob(ctx context.Context, c *Client, name string, u private.RecordUpdate) error {
 	if err := checkName(name); err != nil {
 		return err
 	}
 	keys := script.KeysOf(c.cfg.Prefix, name)
-	r := c.runConfirmed(ctx, keys.WriteJob(fence, record, lifetime), c.servers.within(maxReplicaWait))
+	r := c.runConfirmed(ctx, keys.WriteJob(u), c.servers.within(maxReplicaWait))
 	switch {
 	case r.Err != nil:
 		return r.Err

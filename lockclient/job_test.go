@@ -2,6 +2,7 @@ package lockclient_test
 
 import (
 	"errors"
+	"strings"
 	"testing"
 	"time"
 
@@ -42,7 +43,8 @@ func useJobRecord(t *testing.T, c *lockclient.Client) {
 	}
 	write := func(who string, fence uint64, record string, want error) {
 		t.Helper()
-		if err := calls.WriteJob(t.Context(), c, "backup", fence, record, time.Hour); !errors.Is(err, want) {
+		update := private.RecordUpdate{Fence: fence, Text: record, Lifetime: time.Hour, IsEnd: strings.HasSuffix(record, "has ended")}
+		if err := calls.WriteJob(t.Context(), c, "backup", update); !errors.Is(err, want) {
 			t.Fatalf("the write of %s = %v, want %v", who, err, want)
 		}
 	}
@@ -70,7 +72,15 @@ func useJobRecord(t *testing.T, c *lockclient.Client) {
 	write("an overtaken run", first.Fence(), "stale", lockclient.ErrNotHeld)
 	release(second)
 	write("an overtaken run, once the lock is free", first.Fence(), "stale", lockclient.ErrNotHeld)
+	write("the end of an overtaken run", first.Fence(), "first has ended", lockclient.ErrNotHeld)
 	wantRecord("after the second run", "second has begun")
+
+	// Redis has returned with a snapshot from before the third run.
+	third := locktest.Hold(t, c, "backup")
+	release(third)
+	write("a start without the lock", third.Fence(), "third has begun", lockclient.ErrNotHeld)
+	write("an end without its start", third.Fence(), "third has ended", nil)
+	wantRecord("after the third run", "third has ended")
 	if locks, err := c.List(t.Context()); err != nil || len(locks) != 0 {
 		t.Errorf("List = %v, %v, want the record left out", locks, err)
 	}

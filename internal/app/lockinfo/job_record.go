@@ -64,14 +64,20 @@ func WriteJob(ctx context.Context, c *lockclient.Client, name string, u api.JobU
 	for _, run := range u.Record.Taken {
 		lifetime = max(lifetime, jobRecordLifetime+time.Until(run.Next))
 	}
-	return WriteRecord(ctx, c, name, u.Fence, string(text), lifetime)
+	last := u.Record.Last
+	isEnd := last.Fence == u.Fence && last.Outcome != api.RunRunning
+	return writeRecord(ctx, c, name, private.RecordUpdate{Fence: u.Fence, Text: string(text), Lifetime: lifetime, IsEnd: isEnd})
 }
 
 // WriteRecord replaces the text that is stored beside the lock name. If fence is out of date, the error is an *api.Problem.
 func WriteRecord(ctx context.Context, c *lockclient.Client, name string, fence uint64, text string, lifetime time.Duration) error {
-	err := lockclient.Private(private.LockOptions{}).WriteJob(ctx, c, name, fence, text, lifetime)
+	return writeRecord(ctx, c, name, private.RecordUpdate{Fence: fence, Text: text, Lifetime: lifetime})
+}
+
+func writeRecord(ctx context.Context, c *lockclient.Client, name string, u private.RecordUpdate) error {
+	err := lockclient.Private(private.LockOptions{}).WriteJob(ctx, c, name, u)
 	if errors.Is(err, lockclient.ErrNotHeld) {
-		return api.KindLockLost.Problem(fmt.Sprintf("the fence %d no longer holds the lock %q", fence, name), "acquire the lock again")
+		return api.KindLockLost.Problem(fmt.Sprintf("the fence %d no longer holds the lock %q", u.Fence, name), "acquire the lock again")
 	}
 	return err
 }

@@ -3,6 +3,8 @@ package script
 import (
 	"strings"
 	"time"
+
+	"github.com/peerhq/peer/internal/base/private"
 )
 
 var job = load("job.lua")
@@ -23,10 +25,13 @@ func (k *Keys) ReadJob() Call {
 	return c
 }
 
-// WriteJob returns the call with which the run that has this fence replaces the job's record. The reply is 1
-// if it has done so.
-func (k *Keys) WriteJob(fence uint64, record string, lifetime time.Duration) Call {
-	return k.jobCall("write", fence, record, lifetime.Milliseconds())
+// WriteJob returns the call that replaces the job's record. The reply is 1 if it has done so.
+func (k *Keys) WriteJob(u private.RecordUpdate) Call {
+	operation := "write"
+	if u.IsEnd {
+		operation = "end"
+	}
+	return k.jobCall(operation, u.Fence, u.Text, u.Lifetime.Milliseconds())
 }
 
 // DecodeJob parses the reply to ReadJob.
