@@ -23,14 +23,14 @@ type RunSummary struct {
 // equals the least recently used. Running elections are dropped after all others, except for jobs
 // with a RunReport.Expect, which are dropped last.
 func (c *Client) RunSummaries(ctx context.Context) ([]RunSummary, error) {
-	all, _, err := c.readSummaries(ctx)
+	all, _, err := c.readSummaries(ctx, "")
 	return all, err
 }
 
-// readSummaries also returns when each summary expires.
-func (c *Client) readSummaries(ctx context.Context) (all []RunSummary, expires []time.Time, err error) {
+// readSummaries returns the summary of name, or all if name is empty, and when each expires.
+func (c *Client) readSummaries(ctx context.Context, name string) (all []RunSummary, expires []time.Time, err error) {
 	history := script.HistoryOf(c.cfg.Prefix)
-	texts, err := c.evalStrings(ctx, history.Summaries())
+	texts, err := c.evalStrings(ctx, history.Summaries(name))
 	if err != nil {
 		return nil, nil, fmt.Errorf("read the history: %w", err)
 	}

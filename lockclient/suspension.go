@@ -33,9 +33,13 @@ func (m *suspensionMemory) merge(records []private.Suspension) {
 		m.records = map[string]private.Suspension{}
 	}
 	for _, r := range records {
-		if r.Stamp > m.records[r.Name].Stamp {
-			m.records[r.Name] = r
+		newest := m.records[r.Name]
+		skipped := slices.MaxFunc([]time.Time{r.Skipped, newest.Skipped}, time.Time.Compare)
+		if r.Stamp > newest.Stamp {
+			newest = r
 		}
+		newest.Skipped = skipped
+		m.records[r.Name] = newest
 	}
 }
 
@@ -103,6 +107,15 @@ func (privateCalls) StoreSuspension(ctx context.Context, c *Client, s private.Su
 	return c.checkConfirmed(r)
 }
 
+// RecordSkip notes that the suspension of name has just made a start of that job skip.
+func (privateCalls) RecordSkip(ctx context.Context, c *Client, name string) error {
+	if err := checkName(name); err != nil {
+		return err
+	}
+	_, err := c.evalStrings(ctx, script.Skip(c.cfg.Prefix, name))
+	return err
+}
+
 func (c *Client) suspensionsCall(name string, toStore []private.Suspension) script.Call {
 	var records []script.SuspensionRecord
 	for _, s := range toStore {
@@ -121,9 +134,10 @@ func (c *Client) readSuspensions(ctx context.Context, name string) ([]private.Su
 	now := script.DecodeTime(texts[0])
 	var stored []private.Suspension
 	stamps := map[string]int64{}
-	for _, text := range texts[1:] {
+	for fields := range slices.Chunk(texts[1:], 2) {
 		var s private.Suspension
-		if json.Unmarshal([]byte(text), &s) == nil {
+		if len(fields) == 2 && json.Unmarshal([]byte(fields[0]), &s) == nil {
+			s.Skipped = script.DecodeTime(fields[1])
 			stored = append(stored, s)
 			stamps[s.Name] = s.Stamp
 		}

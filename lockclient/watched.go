@@ -31,11 +31,22 @@ func (privateCalls) WatchedSummaries(ctx context.Context, c *Client) ([]RunSumma
 	return summaries, nil
 }
 
+// WatchedKind returns the kind of the periodic job or the election name, or "" if it has no summary as such.
+func (privateCalls) WatchedKind(ctx context.Context, c *Client, name string) (RunKind, error) {
+	summaries, _, err := c.readSummaries(ctx, name)
+	if len(summaries) == 0 || !summaries[0].isWatched() {
+		return "", err
+	}
+	return summaries[0].Kind, err
+}
+
+func (s RunSummary) isWatched() bool { return s.Kind != KindJob && s.Kind != KindSlots }
+
 // readWatched also returns the groups that are worth remembering.
 func (c *Client) readWatched(ctx context.Context) (watched []RunSummary, groups []script.Group, err error) {
-	all, expires, err := c.readSummaries(ctx)
+	all, expires, err := c.readSummaries(ctx, "")
 	for i, s := range all {
-		if s.Kind == KindJob || s.Kind == KindSlots {
+		if !s.isWatched() {
 			continue
 		}
 		watched = append(watched, s)

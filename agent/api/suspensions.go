@@ -38,6 +38,11 @@ type Work struct {
 
 func suspensionPath(name string) string { return "/v1/suspensions/" + PathSegment(name) }
 
+// Suspensions returns all suspensions that are in force.
+func (c *Client) Suspensions(ctx context.Context) (Suspensions, error) {
+	return get[Suspensions](ctx, c, "/v1/suspensions", nil, 0)
+}
+
 // Suspension returns the suspension of the job or election name, or nil if none is in force.
 func (c *Client) Suspension(ctx context.Context, name string) (*Suspension, error) {
 	list, err := get[Suspensions](ctx, c, suspensionPath(name), nil, 0)
@@ -62,5 +67,12 @@ func (c *Client) Suspend(ctx context.Context, name string, r SuspendRequest) (Su
 // Resume ends the suspension of name. It fails with KindNoLock if there is none. The caller must be an operator.
 func (c *Client) Resume(ctx context.Context, name string) error {
 	_, err := c.write(ctx, http.MethodDelete, suspensionPath(name), nil, nil, 0)
+	return err
+}
+
+// RecordSkip notes that the suspension of name has just made a start of that job skip, for `peer job`. The job's next
+// deadline counts from then.
+func (c *Client) RecordSkip(ctx context.Context, name string) error {
+	_, err := c.write(ctx, http.MethodPost, suspensionPath(name)+"/skip", nil, nil, 0)
 	return err
 }

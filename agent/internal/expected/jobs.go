@@ -43,7 +43,7 @@ func (s Snapshot) job(n Name) api.Job {
 	if runs[0].Outcome == lockclient.RunRunning {
 		job.Running = new(lockinfo.APIRun(runs[0]))
 	}
-	if due, _ := schedule.Due(afterSuspension(runs[0], suspension)); !due.IsZero() {
+	if due, _ := schedule.Due(s.afterSuspension(n)); !due.IsZero() {
 		job.TimeZone = due.Location().String()
 		if job.Suspension == nil || job.Suspension.Until != nil {
 			job.NextDue = &due

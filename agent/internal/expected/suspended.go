@@ -11,7 +11,6 @@ import (
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/app/schedule"
-	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -41,27 +40,44 @@ func (s Snapshot) problemOf(n Name) (api.RunProblem, string) {
 
 // isOverdueBySuspension reports whether the overdue job n has missed no time outside its suspension.
 func (s Snapshot) isOverdueBySuspension(n Name) bool {
-	suspension := s.Suspensions.Of(n.Name)
-	if suspension.InForce(s.Suspensions.Now) {
+	if s.Suspensions.Of(n.Name).InForce(s.Suspensions.Now) {
 		return true
 	}
-	resumed := afterSuspension(n.Runs[0][0], suspension)
-	_, overdue := schedule.Due(resumed)
-	if overdue.IsZero() {
-		limit, _ := overdueAfter(n.Runs[0], s.At)
-		overdue = resumed.Started.Add(limit)
-	}
-	return s.At.Before(overdue)
+	_, deadline := s.windowAfter(n, s.afterSuspension(n))
+	return s.At.Before(deadline)
 }
 
-// afterSuspension returns the run from which the next time of a job follows. The end of a later suspension counts as a run
-// that keeps the schedule.
-func afterSuspension(last lockclient.Run, suspension private.Suspension) lockclient.Run {
-	if suspension.Until.After(last.Started) {
-		last.Started = suspension.Until
+// afterSuspension returns the run from which the next time of the job n follows. A start that a suspension has made skip
+// counts as a run, because it shows that the scheduler works. So does the end of a suspension in which the job was due.
+// Any other suspension changes nothing, or a daily deploy would hide a job that never starts.
+func (s Snapshot) afterSuspension(n Name) lockclient.Run {
+	suspension := s.Suspensions.Of(n.Name)
+	last := asIfRunAt(n.Runs[0][0], suspension.Skipped)
+	due, deadline := s.windowAfter(n, last)
+	if !due.After(suspension.Until) && !deadline.Before(suspension.Since) {
+		return asIfRunAt(last, suspension.Until)
+	}
+	return last
+}
+
+// asIfRunAt returns a run at t that keeps the schedule of last, or last itself if that is newer.
+func asIfRunAt(last lockclient.Run, t time.Time) lockclient.Run {
+	if t.After(last.Started) {
+		last.Started = t
 		last.Expect = 0
 	}
 	return last
+}
+
+// windowAfter returns when the run of n after last is due, and when it is overdue.
+func (s Snapshot) windowAfter(n Name, last lockclient.Run) (due, deadline time.Time) {
+	due, deadline = schedule.Due(last)
+	if deadline.IsZero() {
+		limit, _ := overdueAfter(n.Runs[0], s.At)
+		due = last.Started.Add(limit)
+		deadline = due
+	}
+	return due, deadline
 }
 
 // readIgnored sets IgnoredOn. Only the records of jobs that have run in spite of a suspension are read.

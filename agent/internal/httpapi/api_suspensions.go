@@ -13,6 +13,7 @@ type Suspensions interface {
 	Work(ctx context.Context, name string) (api.Work, error)
 	Suspend(ctx context.Context, name string, r api.SuspendRequest) (api.Suspension, error)
 	Resume(ctx context.Context, name string) error
+	RecordSkip(ctx context.Context, name string) error
 }
 
 // suspensionsAPI serves /v1/suspensions.
@@ -36,6 +37,10 @@ func (a suspensionsAPI) suspend(r *request) (any, error) {
 
 func (a suspensionsAPI) resume(r *request) (any, error) {
 	return withRedis(r, func(ctx context.Context) (any, error) { return emptyResponse, a.suspensions.Resume(ctx, r.name()) })
+}
+
+func (a suspensionsAPI) skip(r *request) (any, error) {
+	return withRedis(r, func(ctx context.Context) (any, error) { return emptyResponse, a.suspensions.RecordSkip(ctx, r.name()) })
 }
 
 // withRedis runs call within redisTimeout, and converts its error as for a lock.

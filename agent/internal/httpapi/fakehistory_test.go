@@ -65,3 +65,5 @@ func (fakeAlerts) Alerts(context.Context) api.Alerts {
 func (fakeAlerts) AlertLog(context.Context, string) (api.AlertLog, error) { return api.AlertLog{}, nil }
 
 func (fakeAlerts) UpdateAlertLog(context.Context, string, api.AlertLogUpdate) error { return nil }
+
+func (fakeSuspensions) RecordSkip(context.Context, string) error { return nil }

@@ -183,6 +183,10 @@ var operations = map[string]operation{
 		id: "suspend", summary: "Suspend a job or an election on all hosts", body: api.SuspendRequest{}, answer: api.Suspension{},
 		more: "It does not wait. The work has stopped once …/work shows nothing running.", fails: lockErrorKinds(api.KindNoLock, api.KindNotPossible),
 	},
+	"POST /v1/suspensions/{name}/skip": {
+		id: "recordSkip", summary: "Note that the suspension has made a start of the job skip", answer: struct{}{},
+		more: "It serves only `peer job`.", fails: lockErrorKinds(),
+	},
 	"DELETE /v1/suspensions/{name}": {id: "resume", summary: "End a suspension", answer: struct{}{}, fails: lockErrorKinds(api.KindNoLock)},
 	"GET /v1/alerts":                {id: "listAlerts", summary: "The current problems, read afresh", answer: api.Alerts{}},
 	"GET /v1/alerts/{name}": {

@@ -110,6 +110,7 @@ func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []
 		{"GET /v1/suspensions/{name}/work", access.Read, nil, suspended.work},
 		{"PUT /v1/suspensions/{name}", access.Operate, nil, suspended.suspend},
 		{"DELETE /v1/suspensions/{name}", access.Operate, nil, suspended.resume},
+		{"POST /v1/suspensions/{name}/skip", access.Use, nil, suspended.skip},
 		{"GET /v1/alerts", access.Read, nil, alerts.list},
 		{"GET /v1/alerts/{name}", access.Operate, nil, alerts.getLog},
 		{"PUT /v1/alerts/{name}", access.Operate, nil, alerts.putLog},

@@ -19,7 +19,7 @@ import (
 const (
 	maxReason   = 200
 	maxDuration = 366 * day
-	// maxRecords bounds what each agent reads every second. It is five times the number of watched names.
+	// maxRecords bounds what each agent reads every second. It is the number of watched names.
 	maxRecords = 1000
 )
 
@@ -53,17 +53,17 @@ func (k *Keeper) Suspend(ctx context.Context, name string, r api.SuspendRequest)
 	if err != nil {
 		return api.Suspension{}, err
 	}
-	s, err := k.change(ctx, name, func(old private.Suspension, state State) (private.Suspension, error) {
-		if old.Stamp == 0 && len(state.Records) >= maxRecords {
+	s, err := k.change(ctx, name, func(old private.Suspension, now time.Time) (private.Suspension, error) {
+		if old.Stamp == 0 && len(k.Known().Records) >= maxRecords {
 			return old, api.KindNotPossible.Problem(fmt.Sprintf("%d names have been suspended in the last 40 days, which is the limit", maxRecords),
 				"use fixed names for jobs and elections")
 		}
-		s := private.Suspension{Name: name, Reason: r.Reason, By: k.describeCaller(ctx), Since: state.Now}
-		if old.InForce(state.Now) {
+		s := private.Suspension{Name: name, Reason: r.Reason, By: k.describeCaller(ctx), Since: now, Skipped: old.Skipped}
+		if old.InForce(now) {
 			s.Since = old.Since
 		}
 		if r.ForMS > 0 {
-			s.Until = state.Now.Add(time.Duration(r.ForMS) * time.Millisecond)
+			s.Until = now.Add(time.Duration(r.ForMS) * time.Millisecond)
 		}
 		return s, nil
 	})
@@ -92,34 +92,42 @@ func (k *Keeper) Resume(ctx context.Context, name string) error {
 	if k == nil {
 		return leases.NoRedisProblem()
 	}
-	_, err := k.change(ctx, name, func(s private.Suspension, state State) (private.Suspension, error) {
-		if !s.InForce(state.Now) {
+	_, err := k.change(ctx, name, func(s private.Suspension, now time.Time) (private.Suspension, error) {
+		if !s.InForce(now) {
 			return s, lockinfo.NotSuspended(name)
 		}
-		s.Until = state.Now
+		s.Until = now
 		s.Resumed = true
 		return s, nil
 	})
 	return err
 }
 
-// change replaces the record of name with what update makes of it, in Redis and in the data dir.
-func (k *Keeper) change(ctx context.Context, name string, update func(private.Suspension, State) (private.Suspension, error)) (private.Suspension, error) {
-	state, err := k.Sync(ctx)
-	if err != nil {
-		return private.Suspension{}, leases.Problem(name, err)
+// RecordSkip notes that the suspension of name has just made a start of that job skip.
+func (k *Keeper) RecordSkip(ctx context.Context, name string) error {
+	if k == nil {
+		return leases.NoRedisProblem()
 	}
-	old := state.Of(name)
-	s, err := update(old, state)
+	return leases.Problem(name, lockclient.Private(private.LockOptions{}).RecordSkip(ctx, k.cfg.Locks, name))
+}
+
+// change replaces the record of name with what update makes of it. It reads no other record from Redis.
+func (k *Keeper) change(ctx context.Context, name string, update func(private.Suspension, time.Time) (private.Suspension, error)) (private.Suspension, error) {
+	calls := lockclient.Private(private.LockOptions{})
+	old, now, err := calls.Suspension(ctx, k.cfg.Locks, name)
+	if err != nil {
+		return old, leases.Problem(name, err)
+	}
+	s, err := update(old, now)
 	if err != nil {
 		return s, err
 	}
-	s.Stamp = max(state.Now.UnixMilli(), old.Stamp+1)
-	if err := lockclient.Private(private.LockOptions{}).StoreSuspension(ctx, k.cfg.Locks, s); err != nil {
+	s.Stamp = max(now.UnixMilli(), old.Stamp+1)
+	if err := calls.StoreSuspension(ctx, k.cfg.Locks, s); err != nil {
 		return s, leases.Problem(name, err)
 	}
+	k.add(s, now)
 	k.cfg.File.Logger.Info("changed a suspension", "name", name, "resumed", s.Resumed, "by", k.describeCaller(ctx),
-		"suspension", describe.Suspension(lockinfo.APISuspension(s), state.Now))
-	_, err = k.Sync(ctx)
-	return s, leases.Problem(name, err)
+		"suspension", describe.Suspension(lockinfo.APISuspension(s), now))
+	return s, nil
 }

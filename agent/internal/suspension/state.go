@@ -7,6 +7,7 @@ package suspension
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -23,10 +24,29 @@ type State struct {
 
 // Of returns the record of name, which is zero if there is none.
 func (s State) Of(name string) private.Suspension {
-	if i := slices.IndexFunc(s.Records, func(r private.Suspension) bool { return r.Name == name }); i >= 0 {
+	if i, found := s.search(name); found {
 		return s.Records[i]
 	}
 	return private.Suspension{}
+}
+
+func (s State) search(name string) (index int, found bool) {
+	return slices.BinarySearchFunc(s.Records, name, func(r private.Suspension, name string) int { return strings.Compare(r.Name, name) })
+}
+
+// with returns a copy of the records that has r.
+func (s State) with(r private.Suspension) []private.Suspension {
+	i, found := s.search(r.Name)
+	rest := s.Records[i:]
+	if found {
+		rest = rest[1:]
+	}
+	return slices.Concat(s.Records[:i], []private.Suspension{r}, rest)
+}
+
+// wasSuspendedWithin reports whether any suspension is in force, or has ended less than d ago.
+func (s State) wasSuspendedWithin(d time.Duration) bool {
+	return slices.ContainsFunc(s.Records, func(r private.Suspension) bool { return r.InForce(s.Now) || s.Now.Sub(r.Until) < d })
 }
 
 // InForce returns the suspensions that have not ended.

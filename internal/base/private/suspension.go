@@ -15,6 +15,10 @@ type Suspension struct {
 	Since   time.Time `json:"since"`
 	Until   time.Time `json:"until,omitzero"`    // zero while it has no end
 	Resumed bool      `json:"resumed,omitempty"` // it ended at Until, whatever the next primary's clock says
+
+	// Skipped is when this or an earlier suspension last made a start of the job skip, or zero. Jobs write it, so Redis
+	// keeps it apart from the record, where it could overwrite a resume.
+	Skipped time.Time `json:"-"`
 }
 
 // InForce reports whether s keeps its work from running at the time now. The zero value never does.

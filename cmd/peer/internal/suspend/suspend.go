@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -24,7 +25,8 @@ var pollBackoff = retry.Backoff{First: 50 * time.Millisecond, Max: 250 * time.Mi
 // Agent is the part of *api.Client that this package uses.
 type Agent interface {
 	Work(ctx context.Context, name string) (api.Work, error)
-	Suspension(ctx context.Context, name string) (*api.Suspension, error)
+	// Suspensions also makes the agent store them in its data dir.
+	Suspensions(ctx context.Context) (api.Suspensions, error)
 	Suspend(ctx context.Context, name string, r api.SuspendRequest) (api.Suspension, error)
 	Resume(ctx context.Context, name string) error
 }
@@ -33,6 +35,8 @@ type Agent interface {
 type Request struct {
 	api.SuspendRequest
 	Names []string
+	// KeepsOpenEnded leaves a suspension without an end as it is, so that a passing maintenance gives it none.
+	KeepsOpenEnded bool
 	Wait  time.Duration // negative for no limit
 	// Note shows a message about the progress, and Stopped reports that nothing runs under a name any more.
 	Note    func(format string, args ...any)
@@ -54,7 +58,15 @@ func Suspend(ctx context.Context, agent Agent, r Request) error {
 		}
 	}
 	r.Force = true // a second refusal would leave only some of the names suspended
+	before, err := suspensionsByName(ctx, agent)
+	if err != nil {
+		return err
+	}
 	for i, name := range r.Names {
+		if old, isSuspended := before[name]; isSuspended && old.Until == nil && r.KeepsOpenEnded {
+			r.Note("%s is already suspended until it is resumed", name)
+			continue
+		}
 		if _, err := agent.Suspend(ctx, name, r.SuspendRequest); err != nil {
 			return partly(err, "suspended", r.Names[:i])
 		}
@@ -62,38 +74,41 @@ func Suspend(ctx context.Context, agent Agent, r Request) error {
 	return r.await(ctx, agent)
 }
 
+func suspensionsByName(ctx context.Context, agent Agent) (map[string]api.Suspension, error) {
+	list, err := agent.Suspensions(ctx)
+	byName := map[string]api.Suspension{}
+	for _, s := range list.Suspensions {
+		byName[s.Name] = s
+	}
+	return byName, err
+}
+
 // partly adds to err which names have changed before it.
 func partly(err error, verb string, names []string) error {
 	if len(names) == 0 {
 		return err
 	}
-	return fmt.Errorf("only %s could be %s: %w", strings.Join(names, ", "), verb, err)
+	return fmt.Errorf("only %s could be %s: %w", describe.ShortList(names), verb, err)
 }
 
 // await waits until nothing runs. It outlasts an outage, after which the work is still suspended.
 func (r Request) await(ctx context.Context, agent Agent) error {
 	began := time.Now()
-	pending := slices.Clone(r.Names)
+	pending := r.Names
 	noted := ""
 	for polls := 0; ; polls++ {
-		var obstacles []string
-		for _, name := range slices.Clone(pending) {
-			obstacle, err := stillRuns(ctx, agent, name)
-			switch code, _ := exit.CodeOf(err); {
-			case ctx.Err() != nil:
-				return context.Cause(ctx)
-			case err != nil && code != exit.Unavailable:
-				return err
-			case err != nil:
-				obstacles = append(obstacles, "the agent and Redis, to check "+name)
-			case obstacle != "":
-				obstacles = append(obstacles, obstacle)
-			default:
-				pending = slices.DeleteFunc(pending, func(other string) bool { return other == name })
-				r.Stopped(name)
-			}
+		running, err := whatRuns(ctx, agent, pending)
+		var waitsFor string
+		switch code, _ := exit.CodeOf(err); {
+		case ctx.Err() != nil:
+			return context.Cause(ctx)
+		case err != nil && code != exit.Unavailable:
+			return err
+		case err != nil:
+			waitsFor = "the agent and Redis, to check " + describe.ShortList(pending)
+		default:
+			pending, waitsFor = r.reportStopped(pending, running)
 		}
-		waitsFor := strings.Join(obstacles, "; ")
 		switch waited := time.Since(began); {
 		case len(pending) == 0:
 			return nil
@@ -109,44 +124,95 @@ func (r Request) await(ctx context.Context, agent Agent) error {
 	}
 }
 
-// stillRuns describes the processes that run name, or returns "".
-func stillRuns(ctx context.Context, agent Agent, name string) (string, error) {
-	work, err := agent.Work(ctx, name)
-	if err != nil {
-		return "", err
+// reportStopped reports the pending names under which nothing runs. It returns the others, and describes their processes.
+func (r Request) reportStopped(pending []string, running map[string][]api.LockHolder) (left []string, waitsFor string) {
+	var obstacles []string
+	for _, name := range pending {
+		if len(running[name]) == 0 {
+			r.Stopped(name)
+			continue
+		}
+		var processes []string
+		for _, h := range running[name] {
+			processes = append(processes, fmt.Sprintf("%s (pid %d, %s)", h.Node, h.PID, h.Command))
+		}
+		left = append(left, name)
+		obstacles = append(obstacles, name+" to finish on "+describe.ShortList(processes))
 	}
-	suspension, err := agent.Suspension(ctx, name)
-	switch {
-	case err != nil:
-		return "", err
-	case suspension == nil:
-		return "", exit.WithCode(exit.Negative, errors.New("the suspension of "+name+" has ended before its work had stopped"))
-	case len(work.Running) == 0:
-		return "", nil
-	}
-	var processes []string
-	for _, h := range work.Running {
-		processes = append(processes, fmt.Sprintf("%s (pid %d, %s)", h.Node, h.PID, h.Command))
-	}
-	return name + " to finish on " + describe.ShortList(processes), nil
+	return left, strings.Join(obstacles, "; ")
 }
 
-// Resume ends the suspensions of the names, and calls resumed for each.
-func Resume(ctx context.Context, agent Agent, names []string, resumed func(name string)) error {
+// whatRuns returns the processes that run each name. It fails if one of the names is no longer suspended.
+func whatRuns(ctx context.Context, agent Agent, names []string) (map[string][]api.LockHolder, error) {
+	running := map[string][]api.LockHolder{}
 	for _, name := range names {
-		suspension, err := agent.Suspension(ctx, name)
+		work, err := agent.Work(ctx, name)
 		if err != nil {
+			return nil, err
+		}
+		running[name] = work.Running
+	}
+	suspensions, err := suspensionsByName(ctx, agent)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if _, isSuspended := suspensions[name]; !isSuspended {
+			return nil, exit.WithCode(exit.Negative, errors.New("the suspension of "+name+" has ended before its work had stopped"))
+		}
+	}
+	return running, nil
+}
+
+// A Resumption is a call of `peer resume`.
+type Resumption struct {
+	Names   []string // none for every suspension
+	Note    func(format string, args ...any)
+	Resumed func(name string)
+}
+
+// Resume ends the suspensions of the names. It notes the known names that have none, and refuses unknown ones.
+func Resume(ctx context.Context, agent Agent, r Resumption) error {
+	suspensions, err := suspensionsByName(ctx, agent)
+	if err != nil {
+		return err
+	}
+	names := slices.Sorted(maps.Keys(suspensions))
+	if len(r.Names) > 0 {
+		if names, err = r.suspendedNames(ctx, agent, suspensions); err != nil {
 			return err
 		}
-		if suspension == nil {
-			return fmt.Errorf("nothing was resumed: %w", lockinfo.NotSuspended(name))
-		}
+	} else if len(names) == 0 {
+		r.Note("nothing is suspended")
 	}
 	for i, name := range names {
-		if err := agent.Resume(ctx, name); err != nil {
+		err := agent.Resume(ctx, name)
+		if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindNoLock { // it has ended meanwhile
+			err = nil
+		}
+		if err != nil {
 			return partly(err, "resumed", names[:i])
 		}
-		resumed(name)
+		r.Resumed(name)
 	}
 	return nil
+}
+
+func (r Resumption) suspendedNames(ctx context.Context, agent Agent, suspensions map[string]api.Suspension) (names []string, err error) {
+	for _, name := range r.Names {
+		if _, isSuspended := suspensions[name]; isSuspended {
+			names = append(names, name)
+			continue
+		}
+		work, err := agent.Work(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		if !work.Known {
+			return nil, exit.WithCode(exit.Negative,
+				fmt.Errorf("nothing was resumed: %q is not a known job or election; `peer status` lists the suspensions", name))
+		}
+		r.Note("%s is not suspended", name)
+	}
+	return names, nil
 }
