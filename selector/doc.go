@@ -30,7 +30,8 @@
 //   - As long as no peer joins or leaves, the pick counts of any two peers differ by at most one.
 //   - Ranging over All yields each peer once.
 //
-// [Weighted] keeps its position in the same way.
+// [Weighted] keeps its position in the same way. Picks with [Want].Exclude rotate separately over the
+// peers that they allow, so they do not affect these guarantees.
 //
 // # Each client has its own order
 //

@@ -31,7 +31,7 @@ func (s *Selector[T]) Explain(w Want) []Standing[T] {
 	ps := s.roster
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	order := r.from(r.upcoming(w.Exclude))
+	order := r.from(s.upcoming(r, w.Exclude))
 	if s.picksByKey(w) {
 		order = r.keyOrder(w.Key, w.Exclude)
 	}
@@ -88,17 +88,16 @@ func (state *peerState[T]) standing() Standing[T] {
 // upcoming returns the position and the number of the next turn whose peer is not excluded,
 // without taking the turn. It also returns exclude, so that its results can be passed directly
 // to [ring.from], which iterates over the peers from that position.
-func (r *ring[T]) upcoming(exclude []string) (at int, t uint64, _ []string) {
+func (s *Selector[T]) upcoming(r *ring[T], exclude []string) (at int, t uint64, _ []string) {
 	t = r.turn.Load() &^ closed // clear the flag bit that marks a replaced ring
 	if r.size == 0 {
 		return 0, t, exclude
 	}
-	at = int(t % uint64(r.size))
-	for r.anyAllowed(exclude) && r.excludes(r.owner(at), exclude) {
-		at = r.wrap(at, 1)
-		t++
+	positionOf := func(t uint64) int { return int(t % uint64(r.size)) }
+	if len(exclude) > 0 {
+		t = s.sideTurns.peek(exclude, func(t uint64) bool { return r.endsSearch(positionOf(t), exclude) })
 	}
-	return at, t, exclude
+	return positionOf(t), t, exclude
 }
 
 // shares returns each peer's share of the turns or keys, by index in r.peers.

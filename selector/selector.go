@@ -18,6 +18,8 @@ type Selector[T any] struct {
 	name   string // among the selectors of the roster, "" is the first
 	policy Policy
 
+	sideTurns sideTurns
+
 	builder builder[T]
 	asked   uint64 // when, by roster.asks; guarded by roster.mu
 }

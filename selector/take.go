@@ -27,8 +27,8 @@ type Turn[T any] struct {
 }
 
 // Take picks a peer like Next, or like NextFor if w has a key, and counts a request to it
-// until [Turn.Done] or [Turn.Cancel]. The turns of excluded peers are spread over all
-// others. If all are excluded, the error is a *NoMatchError.
+// until [Turn.Done] or [Turn.Cancel]. A pick with exclusions rotates over the peers that it allows, and
+// uses up no turn of other picks. If all are excluded, the error is a *NoMatchError.
 func (s *Selector[T]) Take(w Want) (Turn[T], error) {
 	r := s.fresh() // the current snapshot of the rotation
 	i := 0
@@ -92,21 +92,32 @@ func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 //
 // choose takes a turn from r, or from its successor if r was replaced meanwhile. It returns
 // that ring, the position that the policy selects (-1 if the ring is empty), and the number of
-// the turn. While the selected peer is excluded and another one in the rotation is not, it
-// takes further turns. Stepping to the next position instead would give the peer after an
-// excluded one twice its share.
+// the turn. A pick with exclusions takes its turn from sideTurns instead.
 func (s *Selector[T]) choose(r *ring[T], exclude []string) (_ *ring[T], at int, t uint64) {
-	for {
+	if len(exclude) == 0 {
 		r, t = s.take(r)
-		at = s.positionFor(r, t, exclude)
-		if r.cold { // some peer is in slow start
-			// fold hashes two words; mulA, mulB and mulC are its mixing constants.
-			at = s.applySlowStart(r, at, fold(t^mulA, mulC))
-		}
-		if at < 0 || !r.excludes(r.owner(at), exclude) || !r.anyAllowed(exclude) {
-			return r, at, t
-		}
+		return r, s.warmPositionFor(r, t, nil), t
 	}
+	t = s.sideTurns.take(exclude, func(t uint64) bool {
+		at = s.warmPositionFor(r, t, exclude)
+		return r.endsSearch(at, exclude)
+	})
+	return r, at, t
+}
+
+// endsSearch reports whether the peer at position at is allowed, or no other peer in the rotation is.
+func (r *ring[T]) endsSearch(at int, exclude []string) bool {
+	return at < 0 || !r.excludes(r.owner(at), exclude) || !r.anyAllowed(exclude)
+}
+
+// warmPositionFor is positionFor with slow start.
+func (s *Selector[T]) warmPositionFor(r *ring[T], t uint64, exclude []string) int {
+	at := s.positionFor(r, t, exclude)
+	if r.cold { // some peer is in slow start
+		// fold hashes two words; mulA, mulB and mulC are its mixing constants.
+		at = s.applySlowStart(r, at, fold(t^mulA, mulC))
+	}
+	return at
 }
 
 // maxRedirects bounds how often slow start redirects one turn. If all peers have just joined, one

@@ -264,14 +264,17 @@ func TestOrderIsKeptWhenWeightsBecomeUnequal(t *testing.T) {
 		peers := backends(repeat(6, 1)...)
 		s := weighted("me", peers)
 		tally(t, turns, s.Next)
-		others := selector.Want{Exclude: []string{"b0"}}
-		var want []backend
-		for _, st := range s.Explain(others)[:5] {
-			want = append(want, st.Peer)
+		others := func(all []backend) []backend {
+			return slices.DeleteFunc(all, func(b backend) bool { return b.name == "b0" })
 		}
+		var before []backend
+		for _, st := range s.Explain(selector.Want{}) {
+			before = append(before, st.Peer)
+		}
+		want := others(before)
 		peers[0].weight = 2
 		s.Set(peers)
-		if got := ordered(s, others); !slices.Equal(got, want) {
+		if got := others(ordered(s, selector.Want{})); !slices.Equal(got, want) {
 			t.Errorf("Order() after %d picks and a weight change = %v, want %v", turns, got, want)
 		}
 	}
