@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
@@ -63,7 +64,7 @@ SIGINT, SIGTERM and SIGHUP are forwarded to a running COMMAND, and end the watch
 			connectWaitFlag(),
 			cmdline.Flag{
 				Name: "ttl", Kind: cmdline.Duration,
-				Usage: "with --lock: if this host dies, the lock expires within `DURATION` (default 15s)", Default: lockclient.DefaultTTL,
+				Usage: "with --lock: if this host dies, the lock expires within `DURATION` (default 15s, or 5m with --event)", Default: lockclient.DefaultTTL,
 			},
 			cmdline.Flag{
 				Name: "grace", Kind: cmdline.Duration, Usage: "the time from TERM to KILL (default 5s, or with --lock a third of --ttl if that is less)",
@@ -75,6 +76,10 @@ SIGINT, SIGTERM and SIGHUP are forwarded to a running COMMAND, and end the watch
 	}
 }
 
+// rolloutTTL is the default --ttl with --event. Only the lock keeps a rollout stopped at a failed host, so it must outlast
+// an outage of Redis.
+const rolloutTTL = 5 * time.Minute
+
 // eventNamePattern matches the event names that an agent accepts. No event with any other name can
 // be sent, so watching for one would wait for ever.
 var eventNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
@@ -83,6 +88,9 @@ func runWatch(inv *invocation) error {
 	job := newJob(inv)
 	job.Name = inv.Flag("lock")
 	job.TimeoutExitCode = exit.Timeout
+	if inv.IsSet("event") && !inv.IsSet("ttl") {
+		job.TTL = rolloutTTL
+	}
 	opts := watch.Options{
 		Members: inv.Bool("members"), Splay: inv.Duration("splay"), Once: inv.Bool("once"), Reply: inv.Bool("reply"),
 		Query:  api.ServicesQuery{Eligible: !inv.Bool("all"), Tag: inv.Flag("tag")},
