@@ -127,6 +127,9 @@ func Load(src Sources) (Effective, error) {
 		src := src
 		src.Optional = src.Optional && !existed.Load() // a deleted file is an error
 		again, err := Load(src)
+		if err == nil {
+			again.Config.keepDefaultName(e.Config)
+		}
 		return again.Config, err
 	}
 	from.WarnPasswordSpaces()
@@ -161,4 +164,17 @@ func ReadConfigFor(src Sources, paths ...string) (Config, error) {
 	from, err := config.Load(config.Sources(src), &c, paths...)
 	c.warnings = from.Warnings
 	return c, err
+}
+
+// keepDefaultName gives c the name of the running agent if both have theirs from the hostname. A new hostname is not an
+// edit of the settings, so it must not fail a reload.
+func (c *Config) keepDefaultName(running Config) {
+	_, isNamed := c.origins["name"]
+	_, wasNamed := running.origins["name"]
+	if isNamed || wasNamed || c.Name == running.Name {
+		return
+	}
+	note := fmt.Errorf("the hostname is now %s, but the agent keeps the name %s until it restarts; set name to keep it for good", c.Name, running.Name)
+	c.warnings = append(c.warnings, &config.Warning{Path: "name", Err: note})
+	c.Name = running.Name
 }
