@@ -43,7 +43,7 @@ type Caller struct {
 	UID    int
 	Groups []int
 	Level  Level
-	// ContainerRoot is true for root in a PID namespace below the agent's, which is not the host's administrator.
+	// ContainerRoot is true for root in another PID namespace than the agent's, which need not be the host's administrator.
 	ContainerRoot bool
 }
 

@@ -56,8 +56,9 @@ func RequireLevel(ctx context.Context, l access.Level, action string) error {
 		action += "; " + note
 	}
 	if c.ContainerRoot {
-		return api.KindNotAllowed.Problem("root in a container may not do this: "+action,
-			"run it on the host; or pass the id of the agent's "+group+" to the container's --group-add; or "+access.TokenFix)
+		return api.KindNotAllowed.Problem("root in a container may not do this, and neither may root outside the agent's own container: "+action,
+			"run it where the agent runs, on the host or with `docker exec` or `kubectl exec`; or pass the id of the agent's "+group+
+				" to the container's --group-add; or "+access.TokenFix)
 	}
 	allowedUsers := "as root, as the agent's own user or as a member of its " + group
 	if c.HasUID {

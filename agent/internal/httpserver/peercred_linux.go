@@ -15,18 +15,18 @@ func peerCredentials(c *net.UnixConn) (caller access.Caller) {
 	withFD(c, func(fd int) {
 		if cred, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED); err == nil {
 			caller = access.Caller{HasUID: true, UID: int(cred.Uid), Groups: append(peerGroups(fd), int(cred.Gid))}
-			caller.ContainerRoot = cred.Uid == 0 && isInNestedNamespace(int(cred.Pid))
+			caller.ContainerRoot = cred.Uid == 0 && isInOtherNamespace(int(cred.Pid))
 		}
 	})
 	return caller
 }
 
-// isInNestedNamespace reports whether the process pid is in a PID namespace below the agent's. It is
-// false for a process that the agent cannot see, whose pid is 0. It is true for one that has exited,
-// because a child could otherwise use its connection to gain access.
-func isInNestedNamespace(pid int) bool {
+// isInOtherNamespace reports whether the process pid is in another PID namespace than the agent. The
+// pid is 0 if an agent in a container cannot see the process. The result is also true for one that has
+// exited, because a child could otherwise use its connection to gain access.
+func isInOtherNamespace(pid int) bool {
 	if pid == 0 {
-		return false
+		return true
 	}
 	ids := readPidfdIDs(pid)
 	if ids == nil {
