@@ -87,7 +87,9 @@ func checkTuning(name, value string, besideSecret bool) error {
 	case besideSecret:
 		return errors.New("it has an unknown parameter; in a password write & as %26")
 	}
-	return fmt.Errorf("it has the unknown parameter %q: remove it; `peer help redis` lists the supported parameters", name)
+	// Other libraries call db "database" or "index". Without the parameter, the URL would select database 0.
+	return fmt.Errorf("it has the unknown parameter %q: if that selects the database, rename it to db, and otherwise remove it; "+
+		"`peer help redis` lists the supported parameters", name)
 }
 
 // goRedisAccepts reports whether one of go-redis's parsers accepts a parameter.
