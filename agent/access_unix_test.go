@@ -193,3 +193,52 @@ func TestStartFailsIfSocketPathIsARegularFile(t *testing.T) {
 		t.Error("Start changed the file at the socket path, want it untouched")
 	}
 }
+
+func TestOnlyTheOwnerAndOperatorsSeeThePathOfACheck(t *testing.T) {
+	t.Parallel()
+	if os.Geteuid() != 0 {
+		testenv.Unavailable(t, "root", "other users cannot be played")
+	}
+	curl, err := exec.LookPath("curl")
+	if err != nil {
+		testenv.Unavailable(t, "curl", err.Error())
+	}
+	socket := filepath.Join(testenv.ShortDir(t), "s")
+	os.Chmod(filepath.Dir(socket), 0o755)
+	start(t, func(c *agent.Config) { c.HTTP.Socket = socket })
+	as := func(uid uint32, path string, args ...string) string {
+		cmd := exec.Command(curl, append(args, "-s", "--unix-socket", socket, "http://peer"+path)...)
+		cmd.Dir = "/"
+		cmd.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: uid, Gid: uid}}
+		out, err := cmd.Output()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(out)
+	}
+	const root, alice, bob = 0, 61001, 61002
+	register := func(url string) string {
+		return as(alice, "/v1/services/web", "-X", "PUT", "-d", `{"port":1,"check":{"http":"`+url+`"}}`)
+	}
+	register("http://127.0.0.1:1/ping/CANARY")
+	// A blocking read may get a cached response.
+	for _, path := range []string{"/v1/services", "/v1/services/web", "/v1/services/web?index=1&wait=1ms"} {
+		for _, uid := range []uint32{alice, bob, root} {
+			want := "127.0.0.1:1/ping/CANARY"
+			if uid == bob {
+				want = "127.0.0.1:1/(redacted)"
+			}
+			if got := as(uid, path); strings.Count(got, want) != 2 || strings.Count(got, "127.0.0.1:1/") != 2 {
+				t.Errorf("GET %s as user %d = %s, want the target %s", path, uid, got, want)
+			}
+		}
+	}
+	for _, path := range []string{"/", "/page.json", "/v1/status", "/v1/members", "/v1/events", "/v1/next?service=web&explain=true"} {
+		if got := as(bob, path); strings.Contains(got, "CANARY") {
+			t.Errorf("GET %s shows the path to another user: %s", path, got)
+		}
+	}
+	if got := register("http://127.0.0.1:1/(redacted)"); !strings.Contains(got, "would lose the secret") {
+		t.Errorf("registering the masked URL = %s, want a refusal", got)
+	}
+}

@@ -139,7 +139,7 @@ const (
 // CheckStatus is the last result of a check.
 type CheckStatus struct {
 	Kind      CheckKind     `json:"kind"`
-	Target    string        `json:"target"` // URL parameters that look like secrets are masked
+	Target    string        `json:"target"` // a URL's path is masked except for the owner and operators, and so are parameters that look like secrets
 	Health    ServiceHealth `json:"health"`
 	Output    string        `json:"output"`
 	Since     time.Time     `json:"since"`      // when the health last changed

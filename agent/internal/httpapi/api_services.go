@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/warning"
@@ -21,6 +22,7 @@ type servicesAPI struct {
 	nameWarnings  func(name string) []api.Warning
 	storeWarnings func() []api.Warning
 	ownerless     func(name string) []string
+	localDetails  func(c access.Caller, name, key string) *api.LocalService
 }
 
 func (a servicesAPI) list(r *request) (any, error) {
@@ -37,7 +39,7 @@ func (a servicesAPI) list(r *request) (any, error) {
 		}
 		groups := make([]api.ServiceGroup, 0, len(doc.Services))
 		for _, g := range doc.Services {
-			g = filterGroup(g, f)
+			g = a.forCaller(r, filterGroup(g, f))
 			if len(g.Instances) > 0 {
 				groups = append(groups, g)
 			}
@@ -66,8 +68,18 @@ func (a servicesAPI) get(r *request) (any, error) {
 			// service to appear.
 			return nil, g.Index, a.unknownServiceError(name, !r.query.Has("index"))
 		}
-		return filterGroup(g, f), g.Index, nil
+		return a.forCaller(r, filterGroup(g, f)), g.Index, nil
 	})
+}
+
+// forCaller changes the instances of g to what the caller of r may see of them, and returns g.
+func (a servicesAPI) forCaller(r *request, g api.ServiceGroup) api.ServiceGroup {
+	for n, i := range g.Instances {
+		if i.Local != nil && a.localDetails != nil {
+			g.Instances[n].Local = a.localDetails(access.CallerOf(r.Context()), g.Name, i.ID)
+		}
+	}
+	return g
 }
 
 // waitForService blocks, for at most b.wait, until the named service changes, or any service if

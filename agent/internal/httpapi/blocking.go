@@ -2,12 +2,14 @@ package httpapi
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/http"
 	"strconv"
 	"sync"
 	"time"
 
+	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpserver"
 	"github.com/peerhq/peer/internal/base/duration"
 )
@@ -75,7 +77,7 @@ func (r *request) setIndex(index uint64) {
 // responseCacheTTL is the maximum age of a response that is reused for another client.
 const responseCacheTTL = 100 * time.Millisecond
 
-// responseCache holds recent responses to blocking reads, keyed by path and query. A change
+// responseCache holds recent responses to blocking reads, keyed by user, path and query. A change
 // wakes all waiting clients at once, and many of them sent the same request, so their response
 // is built and encoded only once.
 type responseCache struct {
@@ -120,7 +122,7 @@ func (c *responseCache) respond(r *request, read func() (doc any, index uint64, 
 			delete(keyParams, "index")
 		}
 		delete(keyParams, "wait")
-		cached = c.entry(r.URL.Path + "?" + keyParams.Encode())
+		cached = c.entry(fmt.Sprint(access.CallerOf(r.Context()).User(), r.URL.Path, "?", keyParams.Encode()))
 	}
 	cached.mu.Lock()
 	defer cached.mu.Unlock()

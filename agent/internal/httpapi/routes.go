@@ -39,7 +39,7 @@ func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []
 		status    = statusAPI{a.View, a.Doctor}
 		members   = membersAPI{a.View, a.Admin, cache}
 		next      = nextAPI{a.Picker}
-		services  = servicesAPI{a.Services, a.Registry, cache, a.NameWarnings, a.StoreWarnings, a.OwnerlessInstances}
+		services  = servicesAPI{a.Services, a.Registry, cache, a.NameWarnings, a.StoreWarnings, a.OwnerlessInstances, a.LocalDetailsFor}
 		holds     = serviceHoldsAPI{a.Registry, access.NewPool(maxServiceHolds)}
 		targets   = targetsAPI{a.Services, cmp.Or(a.ZoneTag, "zone")}
 		host      = hostAPI{a.Host}

@@ -71,11 +71,12 @@ func (r *Registry) OwnerlessInstances(name string) (keys []string) {
 	return keys
 }
 
+func isOwner(c access.Caller, owner *int) bool { return owner != nil && c.HasUID && c.UID == *owner }
+
 // authorize returns an *api.Problem unless c may change the service called name, which belongs to
 // owner.
 func authorize(c access.Caller, name string, owner *int) error {
-	isOwner := owner != nil && c.HasUID && c.UID == *owner
-	if owner == nil || c.IsOperator() || isOwner {
+	if owner == nil || c.IsOperator() || isOwner(c, owner) {
 		return nil
 	}
 	by := "the agent cannot identify the user of a request over TCP"

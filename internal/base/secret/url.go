@@ -21,6 +21,12 @@ func MaskParameters(url string) string {
 	return secretParameter().ReplaceAllString(url, "${1}"+Mask)
 }
 
+// pathAndQuery matches a URL that has more than a slash after its host. Its group is what comes before that.
+var pathAndQuery = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`(?s)^([^/]*//[^/?#]*)(?:/.+|[?#].*)$`) })
+
+// MaskPath masks all of url that follows its host and port. A path can be a secret, and no name shows that.
+func MaskPath(url string) string { return pathAndQuery().ReplaceAllString(url, "${1}/"+Mask) }
+
 // QuoteAddress quotes an invalid URL or address for an error, which may end up in a log. It withholds
 // one that may have credentials or a query, because there is no telling where those end.
 func QuoteAddress(address string) string { return QuotePart(address, address) }

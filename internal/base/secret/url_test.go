@@ -16,3 +16,18 @@ func TestOnlyParametersNamedLikeSecretsAreMasked(t *testing.T) {
 		}
 	}
 }
+
+func TestMaskPathLeavesOnlyTheHostAndPort(t *testing.T) {
+	for url, want := range map[string]string{
+		"http://db:80":           "http://db:80",
+		"http://db:80/":          "http://db:80/",
+		"https://[::1]/ping/abc": "https://[::1]/(redacted)",
+		"http://db?abc":          "http://db/(redacted)",
+		"http://db/?abc":         "http://db/(redacted)",
+		"db:50051/grpc.Service":  "db:50051/grpc.Service",
+	} {
+		if got := MaskPath(url); got != want {
+			t.Errorf("MaskPath(%q) = %q, want %q", url, got, want)
+		}
+	}
+}
