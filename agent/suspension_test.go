@@ -213,3 +213,53 @@ func TestProgramsJobIsReportedAfterALossOfRedisAndIfItIgnoresASuspension(t *test
 		waitForValue(w, 0, `<nil>, backup every "26h" , suspension/backup`, state)
 	})
 }
+
+// runPeriodic records a successful run of a job whose next one is overdue after expect.
+func runPeriodic(w *testcluster.World, n *testcluster.Node, name string, expect time.Duration) {
+	w.Helper()
+	lease, err := n.Client().Acquire(w.Context(), name, api.LockOptions{Wait: time.Minute})
+	report := api.RunReport{Lease: lease.Lease, Kind: "periodic", Outcome: api.RunExited, ExpectMS: expect.Milliseconds()}
+	if err := errors.Join(err, n.Client().RecordRun(w.Context(), name, report), n.Client().Release(w.Context(), lease)); err != nil {
+		w.Fatal(err)
+	}
+}
+
+// Each job has run at 0 s, and is overdue after 100 s.
+func TestSuspensionRestartsADeadlineOnlyIfItHasSkippedAStartOrCoveredIt(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		w.StartRedis()
+		n := w.Start(testcluster.Spec{Name: "a", Redis: true})
+		for _, name := range []string{"brief", "covered", "skipped"} {
+			runPeriodic(w, n, name, 100*time.Second)
+		}
+		suspendFor := func(name string, d time.Duration) {
+			suspend(w, n, name, api.SuspendRequest{Force: true, ForMS: d.Milliseconds()})
+		}
+		overdue := func() string {
+			jobs, err := n.Client().Jobs(w.Context())
+			out := fmt.Sprint(err)
+			for _, j := range jobs.Jobs {
+				if j.Problem == api.RunOverdue {
+					out += " " + j.Name
+				}
+			}
+			return out
+		}
+		w.Sleep(60 * time.Second)
+		suspendFor("brief", 10*time.Second)
+		suspendFor("covered", 60*time.Second)
+		suspendFor("skipped", 10*time.Second)
+		if err := n.Client().RecordSkip(w.Context(), "skipped"); err != nil {
+			w.Fatal(err)
+		}
+		w.Sleep(70 * time.Second)
+		suspendFor("brief", time.Second) // neither clears the problem nor forgets the skip
+		suspendFor("skipped", time.Second)
+		w.Sleep(20 * time.Second)
+		waitForValue(w, 0, "<nil> brief", overdue)
+		w.Sleep(20 * time.Second)
+		waitForValue(w, 0, "<nil> brief skipped", overdue)
+		w.Sleep(60 * time.Second)
+		waitForValue(w, 0, "<nil> brief covered skipped", overdue)
+	})
+}

@@ -158,6 +158,10 @@ func TestFrequentJobsLockExpiresWithinHalfItsInterval(t *testing.T) {
 		{"* * * * *", "--at-most=1h", "30000"},
 		{"* * * * *", "--ttl=2m", "120000"},
 		{"0 3 * * *", "--at-most=1h", "300000"},
+		{"* * * * *", "--at-least=30s", "30000"},
+		{"90s", "--at-least=30s", "45000"},
+		{"4s", "--at-least=2s", "10000"}, // twice the default --grace
+		{"26h", "--at-least=20h", "300000"},
 	} {
 		name := fmt.Sprint("job-", i)
 		p := onHost("a", "--expect", tt.expression, tt.flag, name, "--", "peer", "locks", "-o", "template={{.ttl_ms}}", name)
@@ -165,4 +169,24 @@ func TestFrequentJobsLockExpiresWithinHalfItsInterval(t *testing.T) {
 			t.Errorf("%s with %s: the time to live is %q ms, want %s: %s", tt.expression, tt.flag, &p.out, tt.want, &p.errOut)
 		}
 	}
+}
+
+// The locks are a job's record in version 1, as a host finds it after an upgrade.
+func TestJobDoesNotRepeatATimeThatOnlyAnOldRecordHas(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	taken := "/.run/" + time.Now().UTC().Add(-time.Minute).Format("20060102T1504Z")
+	expect := dailyAt(time.Minute)
+	for _, name := range []string{"good" + taken, "good" + taken + "/ok", "vanished" + taken} {
+		wantExit(t, name, peerLock(t, r, "--no-history", "--at-least=1h", name, "--", "true").start(), 0, "")
+	}
+	job := func(name string) *process {
+		p := peerLock(t, r, expect, name, "--", "echo", "runs")
+		p.Args[1] = "job"
+		return p
+	}
+	expectSkip(t, "after a success", job("good"), "")
+	expectSkip(t, "after a run without an end", job("vanished"), "has failed or was cut off")
+	wantExit(t, "another job", job("new").start(), 0, "runs\n")
 }

@@ -45,7 +45,7 @@ func TestSuspendWaitsForARunningJobAndLaterStartsSkip(t *testing.T) {
 	awaitOutput(t, running)
 
 	wantPeer(t, a, exit.Negative, `nothing was suspended`, "suspend", "backup", "bakcup")
-	wantPeer(t, a, exit.Negative, `"backup" is not suspended`, "resume", "backup")
+	wantPeer(t, a, exit.OK, `backup is not suspended`, "resume", "backup")
 	wantPeer(t, a, exit.Timeout, "waiting for backup to finish on a", "suspend", "--wait=0", "--reason=new disks", "backup")
 	wantPeer(t, a, exit.OK, "suspended backup: new disks (", "status")
 	putFile(t, filepath.Dir(finish), "finish", "")
@@ -59,6 +59,40 @@ func TestSuspendWaitsForARunningJobAndLaterStartsSkip(t *testing.T) {
 	wantPeer(t, a, exit.Negative, "not a watched job", "jobs", "bakcup")
 	wantPeer(t, a, exit.OK, "resumed backup", "resume", "backup")
 	wantExit(t, "after the resume", job(true, "--at-least=1ms").start(), 0, "runs\n")
+}
+
+func TestSuspendAndResumeAllCoverEveryKnownName(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	r := testredis.StartAny(t)
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + r.Addr() })
+	for _, name := range []string{"backup", "retired"} {
+		job := peerLock(t, r, dailyAt(0), name, "--", "true")
+		job.Args[1] = "job"
+		wantExit(t, name, job.start(), 0, "")
+	}
+	leader := peerLock(t, r, "scheduler", "--", "sh", "-c", "echo leads; exec sleep 600")
+	leader.Args[1] = "elect"
+	awaitOutput(t, leader.start())
+	suspensions := func() (out string) {
+		list, err := agentClient(t, a).Suspensions(t.Context())
+		for _, s := range list.Suspensions {
+			out += fmt.Sprint(s.Name, " ends=", s.Until != nil, ", ")
+		}
+		return out + fmt.Sprint(err)
+	}
+
+	wantPeer(t, a, exit.Usage, "either names or --all", "suspend", "--all", "backup")
+	wantPeer(t, a, exit.OK, "suspended retired", "suspend", "retired")
+	wantPeer(t, a, exit.OK, "retired is already suspended", "suspend", "--all", "--for=1h")
+	if got, want := suspensions(), "backup ends=true, retired ends=false, scheduler ends=true, <nil>"; got != want {
+		t.Errorf("the suspensions = %s, want %s", got, want)
+	}
+	wantPeer(t, a, exit.Negative, `nothing was resumed: "bakcup" is not a known job`, "resume", "backup", "bakcup")
+	wantPeer(t, a, exit.OK, "resumed backup", "resume", "backup")
+	wantPeer(t, a, exit.OK, "resumed retired peer resume: backup is not suspended", "resume", "backup", "retired")
+	wantPeer(t, a, exit.OK, "resumed scheduler", "resume", "--all")
+	wantPeer(t, a, exit.OK, "nothing is suspended", "resume", "--all")
 }
 
 // startRedisCluster starts three primaries, and returns the URL of their Cluster.

@@ -282,3 +282,20 @@ func TestSuspendedTimesAreSkippedAndNotMadeUp(t *testing.T) {
 		}
 	}
 }
+
+// Redis has returned with a snapshot from before the resume, which the agents are about to put back.
+func TestSuspendedStartLooksAgainBeforeItSkips(t *testing.T) {
+	s := nightly(t, "a", 0)
+	suspended := view{Suspension: &api.Suspension{Since: threeAM.Add(-time.Hour)}, IsSuspended: true}
+	resumed := view{Suspension: &api.Suspension{Since: threeAM.Add(-time.Hour), Until: new(threeAM.Add(-time.Minute))}}
+	s.observe(suspended, s.began)
+	for _, tt := range []struct {
+		view  view
+		later time.Duration
+		want  action
+	}{{suspended, 0, wait}, {resumed, 2 * time.Second, run}, {suspended, resumeDelay, skip}} {
+		if got := s.decide(tt.view, s.began.Add(tt.later)); got.action != tt.want || got.isSuspended != (tt.want == skip) {
+			t.Errorf("after %v, the decision is %+v, want the action %d", tt.later, got, tt.want)
+		}
+	}
+}
