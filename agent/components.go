@@ -160,7 +160,7 @@ func (a *Agent) serveAPI() error {
 	return a.reloader.serve(a.consul, httpapi.Agent{
 		View: b, Host: b, Admin: b, Process: b, Metrics: gatherers, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
 		StoreWarnings: a.registry.StoreWarnings, OwnerlessInstances: a.registry.OwnerlessInstances, ZoneTag: a.cfg.ZoneTag, ConsulAddr: a.consulAddr,
-		LocalDetailsFor: a.registry.LocalDetailsFor,
+		LocalDetailsFor: a.registry.LocalDetailsFor, BriefStatus: a.monitor.briefStatus,
 		Picker:          picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, Feed: n.feed,
 		History: historyBackend{a.locks.leases, a.locks.expected}, Records: a.locks.leases,
 		Jobs: a.locks, Suspensions: a.locks.suspensions, Alerts: alertsBackend{a.locks.leases, a.monitor},

@@ -39,7 +39,10 @@ var operations = map[string]operation{
 	"GET /livez":  {id: "live", summary: "Liveness probe, which does not depend on other members or on Redis", answer: api.Health{}, status: []int{200, 503}, types: []string{typeJSON, typePlain}},
 	"GET /readyz": {id: "ready", summary: "Readiness probe: whether the agent should receive work", answer: api.Health{}, status: []int{200, 503}, types: []string{typeJSON, typePlain}},
 
-	"GET /v1/status": {id: "status", summary: "A summary of this agent and its cluster", answer: api.Status{}},
+	"GET /v1/status": {
+		id: "status", summary: "A summary of this agent and its cluster", answer: api.Status{},
+		more: "With the request header `Prefer: return=minimal`, only `node.name`, `node.draining` and `locks` are filled.",
+	},
 	"GET /v1/doctor": {
 		id: "doctor", summary: "Test the cluster, this host and Redis, and report any problems", answer: api.Diagnosis{},
 		more:  "The tests take about a second in a healthy cluster, and 30 seconds at most.",

@@ -36,7 +36,7 @@ const (
 func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []route {
 	var (
 		cache     = &responseCache{entries: map[string]*cachedResponse{}}
-		status    = statusAPI{a.View, a.Doctor}
+		status    = statusAPI{a.View, a.Doctor, a.BriefStatus}
 		members   = membersAPI{a.View, a.Admin, cache}
 		next      = nextAPI{a.Picker}
 		services  = servicesAPI{a.Services, a.Registry, cache, a.NameWarnings, a.StoreWarnings, a.OwnerlessInstances, a.LocalDetailsFor}

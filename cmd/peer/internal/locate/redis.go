@@ -136,7 +136,7 @@ func (l *Locator) HostIsDrained(ctx context.Context) bool {
 	return l.hostStatus(ctx, AgentStatusTimeout).Node.Draining
 }
 
-// hostStatus returns the status of this host's agent, or the zero value if it does not answer. Any local
+// hostStatus returns the brief status of this host's agent, or the zero value if it does not answer. Any local
 // user can listen at a TCP port, so TCP is used only if the user has chosen the agent explicitly.
 func (l *Locator) hostStatus(ctx context.Context, timeout time.Duration) api.Status {
 	opts := []api.Option{api.WithTimeout(timeout)}
@@ -156,5 +156,5 @@ func (l *Locator) agentStatus(ctx context.Context, opts ...api.Option) (api.Stat
 		return api.Status{}, err
 	}
 	defer c.Close()
-	return c.Status(ctx)
+	return c.BriefStatus(ctx)
 }
