@@ -97,7 +97,7 @@ func withTwoHosts(t *testing.T, scenario func(w *testcluster.World, host *testcl
 
 func TestAnnouncedInstanceBecomesCriticalOnDisconnectThenExpires(t *testing.T) {
 	for body, expiry := range map[string]time.Duration{
-		`{"port":8000}`: 10 * time.Minute,
+		`{"port":8000,"expire_after_ms":600000}`:                          10 * time.Minute,
 		`{"port":8000,"expire_after_ms":5000,"check":{"ttl_ms":3600000}}`: 5 * time.Second,
 	} {
 		withTwoHosts(t, func(w *testcluster.World, host *testcluster.Node, remote func() string) {
@@ -116,6 +116,20 @@ func TestAnnouncedInstanceBecomesCriticalOnDisconnectThenExpires(t *testing.T) {
 			waitForValue(w, 2*time.Second, webIsGone, remote)
 		})
 	}
+}
+
+func TestCrashedServiceStaysDownUntilAnotherHostHasAHealthyInstance(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		nodes := w.StartMany(2)
+		w.Whole(nodes, 10*time.Second)
+		holdWebOn(w, nodes[0], `{"port":8000,"tags":["v1"]}`).conn.Close()
+		w.Sleep(15 * time.Minute)
+		waitForValue(w, 0, "[web]", func() string { return fmt.Sprint(w.Status(nodes[1]).Services.Down) })
+
+		replacement := announceWeb(w.TB, nodes[1].Client(), api.Registration{Port: 8001})
+		defer replacement.Close()
+		waitForValue(w, 6*time.Second, "web-8001 passing", describeWeb(nodes[1].Client()))
+	})
 }
 
 func TestAnnouncedInstanceSurvivesWorkerReplacement(t *testing.T) {

@@ -172,7 +172,8 @@ type Registration struct {
 	// to other hosts. A loopback address such as 127.0.0.1 needs it.
 	Local bool `json:"local,omitempty"`
 	// ExpireAfterMS deregisters the instance when it has been critical for this long. Default:
-	// never. For a hold it counts from the end of the last connection, and defaults to 10 minutes.
+	// never. For a hold it counts from the end of the last connection, and defaults to 10 minutes,
+	// or up to a week while the service has no healthy instance.
 	ExpireAfterMS int64 `json:"expire_after_ms,omitempty"`
 }
 

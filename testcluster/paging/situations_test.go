@@ -191,7 +191,6 @@ var faults = []situation{
 		},
 	},
 	{
-		// The instances expire after ten minutes. From then on, only the runbook's rule knows the service.
 		name: "all announced instances crash",
 		before: func(s *site) {
 			for _, h := range s.hosts() {
@@ -205,9 +204,8 @@ var faults = []situation{
 			}
 		},
 		alerts: []alert{
-			firesAndResolves(2*minute, "critical PeerServiceDown cluster=east name=billing"),
-			firesAndResolves(9*minute, "warning PeerServiceDegraded cluster=east name=billing"),
-			fires(12*minute, "critical BillingMissing job=peer service=billing"),
+			fires(2*minute, "critical PeerServiceDown cluster=east name=billing"),
+			fires(9*minute, "warning PeerServiceDegraded cluster=east name=billing"),
 		},
 	},
 	{

@@ -86,7 +86,7 @@ var operations = map[string]operation{
 	},
 	"POST /v1/services/{name}/hold": {
 		id: "holdService", summary: "Register an instance for as long as the connection is open",
-		more: "A stream of lines, of which the first confirms the registration. The default id is NAME-PORT, with a suffix if another address has that id. Connections with the same id share the instance. When the last one closes, the instance is critical until expire_after_ms has passed, 10 minutes by default.",
+		more: "A stream of lines, of which the first confirms the registration. The default id is NAME-PORT, with a suffix if another address has that id. Connections with the same id share the instance. When the last one closes, the instance is critical until expire_after_ms has passed. The default is 10 minutes, or up to a week while the service has no healthy instance.",
 		body: api.Registration{}, answer: serviceHoldEvent{}, types: []string{typeNDJSON},
 		fails: []api.Kind{api.KindServiceID, api.KindServiceFixed, api.KindTooManyStreams, api.KindStopping},
 	},

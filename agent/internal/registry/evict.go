@@ -28,8 +28,9 @@ func (h *hostState) evictAbandoned(added *entry) {
 }
 
 // evictable returns the abandoned instances that may be removed, oldest first. Those in maintenance
-// mode come last, because the mode is lost with the instance. Each service keeps its newest
-// abandoned instance for alerts, unless added is a replacement for it.
+// mode come later, because the mode is lost with the instance. Each service keeps its newest
+// abandoned instance for alerts, unless added is a replacement for it. If that instance is a leftover,
+// it may go after all the others.
 func (h *hostState) evictable(added *entry) []*entry {
 	var abandoned []*entry
 	for _, e := range h.services {
@@ -45,17 +46,19 @@ func (h *hostState) evictable(added *entry) []*entry {
 	if added != nil {
 		newest[added.Name] = added
 	}
-	var first, last []*entry
+	var first, inMaintenance, leftovers []*entry
 	for _, e := range abandoned {
 		switch {
+		case e == newest[e.Name] && e.isLeftover():
+			leftovers = append(leftovers, e)
 		case e == newest[e.Name]:
 		case e.inMaintenance():
-			last = append(last, e)
+			inMaintenance = append(inMaintenance, e)
 		default:
 			first = append(first, e)
 		}
 	}
-	return append(first, last...)
+	return slices.Concat(first, inMaintenance, leftovers)
 }
 
 // isNearlyFull reports whether the registrations exceed their size limit, or the gossip record has

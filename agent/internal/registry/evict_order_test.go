@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
-func TestEvictionTakesOldestFirstAndMaintenanceLast(t *testing.T) {
+func TestEvictionTakesOldestFirstThenMaintenanceThenLeftovers(t *testing.T) {
 	instance := func(service, id string, age time.Duration) *entry {
 		s := FromAPI(service, api.Registration{ID: id, Port: 80})
 		s.hold = &holdState{since: time.Now().Add(-age)}
@@ -21,14 +21,15 @@ func TestEvictionTakesOldestFirstAndMaintenanceLast(t *testing.T) {
 	h := hostState{services: []*entry{
 		maintenance,
 		running,
-		instance("shop", "newest", time.Hour),
+		instance("shop", "newest", time.Minute),
 		instance("shop", "old", 2*time.Hour),
 		instance("shop", "oldest", 3*time.Hour),
-		instance("quiet", "only", 6*time.Hour),
+		instance("quiet", "only", time.Minute),
+		instance("retired", "leftover", 6*time.Hour),
 	}}
 	for added, want := range map[*entry][]string{
-		nil:     {"oldest", "old", "maintenance"},
-		running: {"oldest", "old", "newest", "maintenance"},
+		nil:     {"oldest", "old", "maintenance", "leftover"},
+		running: {"oldest", "old", "newest", "maintenance", "leftover"},
 	} {
 		var got []string
 		for _, e := range h.evictable(added) {

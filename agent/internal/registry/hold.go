@@ -18,10 +18,6 @@ import (
 	"github.com/peerhq/peer/internal/base/retry"
 )
 
-// defaultHoldExpiry is how long the instance of a crashed process stays listed, which gives an
-// alert time to fire. PeerServiceDegraded must wait at least two minutes less.
-const defaultHoldExpiry = 10 * time.Minute
-
 // holdState ties a Service to the connections of its processes. It is immutable. Without holders
 // the instance is abandoned: it is critical, its checks do not run, and it expires.
 type holdState struct {
@@ -123,7 +119,6 @@ func (r *Registry) Hold(ctx context.Context, name string, reg api.Registration, 
 func heldService(name string, reg api.Registration) Service {
 	s := FromAPI(name, reg)
 	s.ID = cmp.Or(s.ID, s.shortID())
-	s.ExpireAfter = cmp.Or(s.ExpireAfter, defaultHoldExpiry)
 	s.hold = &holdState{}
 	for i, spec := range s.Checks {
 		// Connecting counts as the first report. Otherwise a restart of the agent would take the

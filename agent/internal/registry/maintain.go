@@ -66,7 +66,7 @@ func (e *entry) untilExpiry(c *checks.Checker) time.Duration {
 		return nothingDue
 	}
 	if e.isAbandoned() {
-		return e.ExpireAfter - time.Since(e.hold.since)
+		return cmp.Or(e.ExpireAfter, defaultHoldExpiry) - time.Since(e.hold.since)
 	}
 	left := nothingDue
 	statuses := c.Statuses(e.Key())
@@ -88,7 +88,11 @@ func (m *maintainer) expire() time.Duration {
 	expiredConfigured := map[string]bool{}
 	var expired []*entry
 	for _, e := range r.host.Load().services {
-		switch left := e.untilExpiry(r.checks); {
+		left := e.untilExpiry(r.checks)
+		if e.isLeftover() {
+			left = r.untilLeftoverCheck(e)
+		}
+		switch {
 		case left > 0:
 			next = min(next, left)
 		case !e.FromConfig:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/peerhq/peer/agent/api"
@@ -64,6 +65,7 @@ func (h *hostState) register(caller access.Caller, s Service) error {
 				"put the service into the agent's configuration, or register it as an operator; or "+access.TokenFix)
 		}
 	}
+	h.removeLeftovers(s.Name, key)
 	switch old := h.find(key); {
 	case old == nil:
 		// The API looks up an argument as an instance id first, and then as a service name. So one
@@ -113,24 +115,39 @@ func (h *hostState) register(caller access.Caller, s Service) error {
 }
 
 // Deregister removes a service that was registered while the agent runs. name is its key,
-// or the name of a service of which this host runs one instance.
+// or the name of a service of which this host has one instance, or only abandoned ones.
 func (r *Registry) Deregister(ctx context.Context, name string) error {
+	caller := access.CallerOf(ctx)
 	return toProblem(r.applyAndStore(false, func(h *hostState) error {
 		key, err := h.resolveKey(name)
-		old := h.find(key)
-		switch {
-		case err != nil:
-			return err
-		case old == nil:
-			return NoServiceProblem(key)
-		case old.FromConfig:
-			return configuredServiceProblem(key)
-		case old.isHeld(): // its client would register it again at once
-			return heldServiceProblem(key, "stop that process, or take the instance out of rotation with "+hint.Command("peer drain --service %v", key))
+		if err == nil {
+			return h.deregister(caller, key)
 		}
-		h.remove(old)
-		return authorize(access.CallerOf(ctx), old.Name, h.owner(old.Name, old.Owner))
+		instances := h.instancesOf(name)
+		if slices.ContainsFunc(instances, func(e *entry) bool { return !e.isAbandoned() }) {
+			return err
+		}
+		for _, e := range instances {
+			if err := h.deregister(caller, e.Key()); err != nil {
+				return err
+			}
+		}
+		return nil
 	}), fixInput)
+}
+
+func (h *hostState) deregister(caller access.Caller, key string) error {
+	old := h.find(key)
+	switch {
+	case old == nil:
+		return NoServiceProblem(key)
+	case old.FromConfig:
+		return configuredServiceProblem(key)
+	case old.isHeld(): // its client would register it again at once
+		return heldServiceProblem(key, "stop that process, or take the instance out of rotation with "+hint.Command("peer drain --service %v", key))
+	}
+	h.remove(old)
+	return authorize(caller, old.Name, h.owner(old.Name, old.Owner))
 }
 
 // maxOutput is the maximum length of a TTL report's output, in bytes.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io/fs"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"strings"
 	"sync"
@@ -15,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
@@ -77,7 +79,10 @@ func openRegistry(t *testing.T, disk *memFS, fixed ...Service) *Registry {
 }
 
 func openRegistryInBoot(t *testing.T, boot string, disk *memFS, fixed ...Service) *Registry {
-	r := Open(Config{Node: "a", Services: fixed, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger(), kernelBoot: boot})
+	r := Open(Config{
+		Node: "a", Services: fixed, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger(), kernelBoot: boot,
+		Replacements: func(cluster.Service) []netip.AddrPort { return nil },
+	})
 	done := make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { defer close(done); r.maintainer.run(ctx) }()
