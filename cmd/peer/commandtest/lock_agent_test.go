@@ -221,6 +221,15 @@ func TestLockUsesTheSameRedisAsTheAgent(t *testing.T) {
 	write("a")
 	_ = a.Stop(t.Context())
 	locked("file", "")
+	if got := run("", "locks", "demo", "-o", "template={{.holder.node}}"); strings.TrimSpace(got) != "file" {
+		t.Errorf("peer locks without an agent printed %q, want the holder in the Redis server of the file", got)
+	}
+	if got := run("", "history", "free", "-o", "name"); !strings.HasPrefix(got, "free\n") {
+		t.Errorf("peer history without an agent printed %q, want the runs of the lock free", got)
+	}
+	if p := command("", "locks", "--addr", a.HTTPAddr()); p.run() != 69 {
+		t.Errorf("peer locks --addr of a stopped agent printed %s%s, want exit status 69", &p.out, &p.errOut)
+	}
 	taken("file", "")
 	// The lock can still be acquired when the agent hangs.
 	hung, err := net.Listen("unix", a.Socket())

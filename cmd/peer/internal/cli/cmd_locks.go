@@ -17,7 +17,6 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/cmd/peer/internal/locate"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/app/lockinfo"
@@ -39,8 +38,8 @@ has been held (HELD). A semaphore or a shared lock has a row for each holder. Th
 column then shows the semaphore slot, such as "2 of 3", or the word "shared".
 
 By default, the command asks the agent. If you specify another Redis server or key prefix
-with --redis, --config or PEER_REDIS_PREFIX, it connects to Redis directly and lists the
-locks that ` + "`peer lock`" + ` would use.
+with --redis, --config or PEER_REDIS_PREFIX, or if this host's agent is down, it connects to
+Redis directly and lists the locks that ` + "`peer lock`" + ` would use.
 
 Without NAME it scans every key in the Redis database, 10,000 per round trip, and shows its
 progress on a terminal. It has no time limit, as long as Redis and the agent respond.
@@ -108,10 +107,12 @@ func runLocks(inv *invocation) error {
 
 // readLocks returns the body of GET /v1/locks or /v1/locks/NAME for the locks that `peer lock` uses.
 func readLocks(inv *invocation) ([]byte, error) {
-	body, direct, err := tryReadFromRedis(inv, func(client *lockclient.Client) ([]byte, error) { return locksFromRedis(inv, client) })
-	if direct {
-		return body, err
-	}
+	return askAgentOrRedis(inv,
+		func() ([]byte, error) { return locksFromAgent(inv) },
+		func(client *lockclient.Client) ([]byte, error) { return locksFromRedis(inv, client) })
+}
+
+func locksFromAgent(inv *invocation) ([]byte, error) {
 	if len(inv.Args) == 0 {
 		return allLocksFromAgent(inv)
 	}
@@ -120,46 +121,6 @@ func readLocks(inv *invocation) ([]byte, error) {
 		return nil, err
 	}
 	return c.Raw(inv, http.MethodGet, "/v1/locks/"+api.PathSegment(inv.Args[0]), nil, nil)
-}
-
-// tryReadFromRedis calls read with a direct Redis client if the user has chosen a keyspace (Redis
-// server and key prefix) that differs from the agent's. If direct is false, the caller must ask the
-// agent instead.
-func tryReadFromRedis[T any](inv *invocation, read func(*lockclient.Client) (T, error)) (result T, direct bool, err error) {
-	if !inv.locator.HasExplicitKeyspace() {
-		return result, false, nil
-	}
-	var keyspace string
-	client, err := inv.locator.Redis(inv, func(c *lockclient.Config) { keyspace = c.Keyspace() })
-	if client == nil {
-		return result, err != nil, err
-	}
-	defer client.Close()
-	if agentKeyspace, _ := inv.locator.AgentKeyspace(inv, locate.AgentStatusTimeout); agentKeyspace == keyspace {
-		return result, false, nil
-	}
-	result, err = read(client)
-	fallBackToAgent := isAccessDenied(err) && agentUsesKeyspace(inv, keyspace)
-	return result, !fallBackToAgent, err
-}
-
-// isAccessDenied reports whether Redis rejected the password, or the user lacks a permission.
-func isAccessDenied(err error) bool {
-	u, ok := errors.AsType[*lockclient.UnavailableError](err)
-	return ok && exit.CodeOfRedis(u) == exit.Refused
-}
-
-// agentUsesKeyspace reports whether the agent keeps its locks in keyspace. Locator.AgentKeyspace
-// avoids TCP ports, at which any local user can listen. This function accepts that risk, because
-// the answer only decides where locks are listed, not where they are taken.
-func agentUsesKeyspace(inv *invocation, keyspace string) bool {
-	c, err := inv.locator.Client()
-	if err != nil {
-		return false
-	}
-	defer c.Close()
-	status, err := c.Status(inv)
-	return err == nil && status.Locks.Backend.Keyspace == keyspace
 }
 
 // locksFromRedis returns the same JSON as readLocks, but reads the locks directly from Redis.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -60,9 +59,7 @@ func runUnlock(inv *invocation) error {
 		agentErr = unlockByAgent(inv, name)
 		// Fall back to Redis only if the agent could not be dialled. An agent that got the request
 		// may have released the lock, and a second release would hit the next holder.
-		op, ok := errors.AsType[*net.OpError](agentErr)
-		dialFailed := ok && op.Op == "dial"
-		if !dialFailed || inv.locator.HasExplicitAgent() {
+		if !isOwnAgentDown(inv, agentErr) {
 			return agentErr
 		}
 	}
