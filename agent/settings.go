@@ -45,8 +45,9 @@ func Settings() []Setting { return slices.Clone(settings()) }
 // settings is cached because most commands call it at every start, to define their flags.
 var settings = sync.OnceValue(func() []Setting {
 	var out []Setting
+	kinds := config.Kinds(Config{})
 	for _, s := range config.Settings {
-		kind := config.KindOf(Config{}, s.Path)
+		kind := kinds[s.Path]
 		out = append(out, Setting{
 			Path: s.Path, Variable: s.Variable(), Flag: s.Flag, Usage: s.Usage(),
 			Switch: kind == config.Bool, List: kind == config.List, Live: s.Reloadable,

@@ -111,18 +111,20 @@ const (
 	StructList             // a list of structs, such as services; can be set only in a file
 )
 
-// KindOf returns the kind of the setting at path in the struct cfg.
-func KindOf(cfg any, path string) Kind {
-	for p, v := range fields(reflect.ValueOf(cfg)) {
+// Kinds returns the Kind of each setting of cfg by its path.
+func Kinds(cfg any) map[string]Kind {
+	kinds := map[string]Kind{}
+	for path, v := range fields(reflect.ValueOf(cfg)) {
 		switch {
-		case p != path:
 		case isStructSlice(v):
-			return StructList
+			kinds[path] = StructList
 		case v.Kind() == reflect.Slice, v.Kind() == reflect.Map:
-			return List
+			kinds[path] = List
 		case v.Kind() == reflect.Bool:
-			return Bool
+			kinds[path] = Bool
+		default:
+			kinds[path] = Single
 		}
 	}
-	return Single
+	return kinds
 }
