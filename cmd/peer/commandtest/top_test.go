@@ -108,3 +108,14 @@ func TestTopWithoutTerminalIsAUsageError(t *testing.T) {
 		t.Errorf("peer top: exit status %d, want 64: %s", code, out)
 	}
 }
+
+func TestTopRefusesADumbTerminal(t *testing.T) {
+	t.Parallel()
+	cmd := exec.Command("peer", "top", "--addr", startAgent(t, "alpha", nil).HTTPAddr())
+	cmd.Env = append(os.Environ(), "TERM=dumb", "PEER_CONFIG="+emptyFile(t))
+	s := openTerminal(t, cmd)
+	s.expect("not supported (TERM=dumb)")
+	if got := s.code(); got != exit.Usage {
+		t.Errorf("peer top: exit status %d, want 64", got)
+	}
+}
