@@ -139,7 +139,7 @@ func (*waitLog) Retrying(error)             {}
 func withAgent(t *testing.T, scripts [][]string, f func(*testing.T, Locker, *scriptedAgent)) {
 	testenv.Bubble(t, func(t *testing.T) {
 		agent := &scriptedAgent{scripts: scripts}
-		locks := agentLocker{AgentPublisher{connector: agent, connect: agent.connect}, recorder.New()}
+		locks := agentLocker{AgentPublisher{connector: agent, connect: agent.connect, poller: new(atomic.Pointer[api.Client])}, recorder.New()}
 		defer time.Sleep(time.Minute) // lets the hung requests time out
 		defer locks.Close()
 		f(t, locks, agent)
