@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -207,4 +208,26 @@ func TestCallersShareOneConnectionIfAnotherIsRefused(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A proxy at its connection limit accepts a further connection, and lets it wait.
+func TestCallersShareOneConnectionIfAnotherStaysSilent(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		silent := func() (net.Conn, error) {
+			client, server := net.Pipe()
+			go func() { _, _ = io.Copy(io.Discard, server) }()
+			return client, nil
+		}
+		p := &networkPath{roundTrip: time.Millisecond}
+		c := p.connect(t, w)
+		p.refusal.Store(&silent)
+		if took := p.lockStaggered(t, c); took < time.Second {
+			t.Fatalf("the first callers took %v, want one of them to wait for a silent connection", took)
+		}
+		for range 5 {
+			if took := p.lockStaggered(t, c); took > 4*p.roundTrip {
+				t.Errorf("later callers took %v, want at most four round trips of %v", took, p.roundTrip)
+			}
+		}
+	})
 }

@@ -131,6 +131,9 @@ func (s *Server) resendOverdue(start time.Time) {
 		return start.Sub(bt.began) < s.allowedDuration(bt, 1)
 	})
 	for _, bt := range silent {
+		if bt.overlaps { // a proxy at its limit accepts a further connection, and then lets it wait
+			s.overlap.serialUntil = time.Now().Add(serialAfterRefusal)
+		}
 		for _, c := range bt.calls {
 			c.usePipelinePool = true
 		}
