@@ -18,11 +18,12 @@ type Call struct {
 }
 
 func (p program) call(k *Keys, keys []any, args ...any) Call {
+	source, hash := p()
 	all := make([]any, 0, 3+len(keys)+len(args))
-	all = append(all, "evalsha", p.hash, len(keys))
+	all = append(all, "evalsha", hash, len(keys))
 	all = append(all, keys...)
 	all = append(all, args...)
-	return Call{Key: k.Lock, Args: all, Source: p.source}
+	return Call{Key: k.Lock, Args: all, Source: source}
 }
 
 // Special values of Request.Limit: an Exclusive request holds its lock alone, and an Unlimited one

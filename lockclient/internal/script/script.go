@@ -20,10 +20,11 @@
 package script
 
 import (
+	"bytes"
 	"crypto/sha1" // EVALSHA identifies scripts by it
 	"embed"
 	"encoding/hex"
-	"strings"
+	"sync"
 )
 
 //go:embed *.lua
@@ -50,11 +51,9 @@ var (
 	rights         = load("rights.lua")
 )
 
-// A program is a script with its includes, and without comments: the server stores the text.
-type program struct {
-	source string
-	hash   any // a string
-}
+// A program returns a script with its includes, and without comments: the server stores the text. hash is
+// a string. Both are built at the first use, because most processes run few scripts or none.
+type program func() (source string, hash any)
 
 // An extension is a script that extends a hold, without and with guard.lua before it.
 type extension struct{ plain, guarded program }
@@ -63,29 +62,30 @@ func loadExtension(file string) extension { return extension{load(file), load("g
 
 // load returns the script that consists of files.
 func load(files ...string) program {
-	var source strings.Builder
-	for _, file := range files {
-		source.WriteString(expand(file))
-	}
-	sum := sha1.Sum([]byte(source.String()))
-	return program{source.String(), hex.EncodeToString(sum[:])}
+	return sync.OnceValues(func() (string, any) {
+		var source []byte
+		for _, file := range files {
+			source = appendExpanded(source, file)
+		}
+		sum := sha1.Sum(source)
+		return string(source), hex.EncodeToString(sum[:])
+	})
 }
 
-// expand returns the text of file with each "--#include FILE" line replaced by that file, and
+// appendExpanded appends the text of file with each "--#include FILE" line replaced by that file, and
 // without blank lines and comment lines.
-func expand(file string) string {
-	b, err := files.ReadFile(file)
+func appendExpanded(source []byte, file string) []byte {
+	text, err := files.ReadFile(file)
 	if err != nil {
 		panic(err) // the files are embedded, so this is a programming error
 	}
-	var out strings.Builder
-	for line := range strings.Lines(string(b)) {
-		trimmed := strings.TrimSpace(line)
-		if include, ok := strings.CutPrefix(trimmed, "--#include "); ok {
-			out.WriteString(expand(include))
-		} else if trimmed != "" && !strings.HasPrefix(trimmed, "--") {
-			out.WriteString(line)
+	for line := range bytes.Lines(text) {
+		trimmed := bytes.TrimSpace(line)
+		if include, ok := bytes.CutPrefix(trimmed, []byte("--#include ")); ok {
+			source = appendExpanded(source, string(include))
+		} else if len(trimmed) > 0 && !bytes.HasPrefix(trimmed, []byte("--")) {
+			source = append(source, line...)
 		}
 	}
-	return out.String()
+	return source
 }
