@@ -56,6 +56,7 @@ func (rt *requestTable) enqueue(r *request, sent lease.Moment, a script.Answer) 
 		q.timer = time.AfterFunc(time.Hour, func() { rt.sendHeartbeats(q) })
 		rt.queues[r.name] = q
 	}
+	r.wake = make(chan struct{}, 1)
 	r.queued = q.waiters.PushBack(r)
 	r.failure = asUnavailable(r.channel.Refusal(), "")
 	rt.mu.Unlock()

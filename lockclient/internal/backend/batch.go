@@ -48,7 +48,8 @@ type Server struct {
 	demoted     bool         // the server has answered as a replica, and not as a primary since
 	watchdog    watchdog
 	overlap     overlap
-	gatherers   int // senders that will form the next ordinary batch, see gather
+	gatherers   int            // senders that will form the next batches that are not urgent, see gather
+	keyCounts   map[string]int // reused by each call of groupCalls
 }
 
 // A batch is a group of calls that are sent in one pipeline.
@@ -56,6 +57,8 @@ type batch struct {
 	calls []*call
 	cmds  []redis.Cmder
 	began time.Time
+
+	groups []group // calls that are sent as one script, see merge.go
 
 	overlaps bool // it has been in flight beside another ordinary batch; guarded by Server.mu
 
@@ -155,12 +158,19 @@ func (s *Server) enqueue(calls ...*call) (bt *batch, alone bool) {
 // admit returns how many of the first calls in the queue of lane l may be sent now. The caller holds s.mu.
 func (s *Server) admit(l lane, now time.Time) int {
 	queue := s.queues[l]
+	if l != urgentLane && s.gatherers > 0 {
+		return 0
+	}
 	if l == ordinaryLane {
 		isDown := s.outage.current.Load() != nil // a further batch would only fail twice, see lacksConnection
-		if s.gatherers > 0 || isDown && len(s.overlap.inFlight) > 0 {
+		if isDown && len(s.overlap.inFlight) > 0 {
 			return 0
 		}
-		return s.overlap.admit(queue, now, time.Duration(s.b.lastRoundTrip.Load()))
+		limit := maxOverlapping
+		if s.b.cfg.MajorityOf > 1 || s.b.cfg.Redis != nil { // the program needs its own pool too
+			limit -= maxConcurrentWaits
+		}
+		return s.overlap.admit(queue, now, time.Duration(s.b.lastRoundTrip.Load()), limit)
 	}
 	free := maxUrgentBatches
 	if l == confirmedLane {
@@ -245,6 +255,7 @@ func (s *Server) nextBatch(l lane) *batch {
 		}
 		bt.cmds[i] = a
 	}
+	s.merge(bt)
 	return bt
 }
 
@@ -303,6 +314,7 @@ func (s *Server) runBatch(bt *batch) *batch {
 	default:
 		send(ctx, rdb, bt.pipeline()...)
 	}
+	bt.splitReplies()
 
 	errs := make([]error, len(bt.cmds))
 	var classified, lastErr error
@@ -314,7 +326,7 @@ func (s *Server) runBatch(bt *batch) *batch {
 		if err != nil && !errors.Is(err, lastErr) { // usually all commands share one error
 			lastErr = err
 			classified = s.classifyError(err)
-			nameRefusedCommand(classified, c.Source)
+			nameRefusedCommand(classified, bt.sourceOf(i))
 			b.explainMajority(classified, failedCommand)
 			s.markWritePause(classified, bt.began)
 			s.outage.recordFailure(classified, bt.began)
@@ -346,7 +358,7 @@ func (s *Server) runBatch(bt *batch) *batch {
 	}
 	s.mu.Lock()
 	if roundTrip > 0 {
-		s.overlap.recordRoundTrip(len(bt.calls), roundTrip)
+		s.overlap.recordRoundTrip(bt, roundTrip)
 	}
 	promoted := s.demoted && wrote
 	stillDemoted := s.demoted && !wrote
@@ -417,8 +429,13 @@ func (s *Server) finishBatch(bt *batch, errs []error) *batch {
 		s.queues[l] = append(s.queues[l], later...)
 	}
 	isShared := len(bt.calls) > 1 || len(later) > 0
-	if l == ordinaryLane && isShared {
+	if l != urgentLane && isShared {
 		s.gather()
+		other := ordinaryLane
+		if l == ordinaryLane {
+			other = confirmedLane
+		}
+		s.startBatch(s.nextBatches(other)) // the callers of a release go on to acquire, and the other way round
 	}
 	return s.nextBatches(l)
 }
@@ -433,8 +450,8 @@ func (s *Server) endsCall(c *call, bt *batch, err error) bool {
 // shouldResend reports whether to resend c at once after err. That is the case if its connection
 // broke, unless c is NoResend, and if a new connection or the script's source may fix the error
 // reply. A command that met a retired connection was not sent, so it is always resent. One that
-// hit MaxActiveConns is resent through the pipeline pool, which that limit does not cover. All other
-// retries are left to the caller, which knows how long it can wait.
+// hit MaxActiveConns is resent through the pipeline pool, which that limit does not cover, and one whose
+// group was refused is resent alone. All other retries are left to the caller, which knows how long it can wait.
 func (c *call) shouldResend(err error) bool {
 	if errors.Is(err, errRetired) {
 		return true
@@ -445,7 +462,8 @@ func (c *call) shouldResend(err error) bool {
 	}
 	brokenAndRepeatable := e.broken && !c.NoResend
 	hasAnotherPool := errors.Is(err, redis.ErrPoolExhausted) && !c.usePipelinePool
-	return e.Action == LoadScript || e.Action == Reconnect || brokenAndRepeatable || hasAnotherPool
+	_, isOfGroup := errors.AsType[*groupError](err)
+	return e.Action == LoadScript || e.Action == Reconnect || brokenAndRepeatable || hasAnotherPool || isOfGroup
 }
 
 // completeOrRequeue ends c with value and err, or queues it again for a resend. It ignores a result

@@ -26,9 +26,9 @@ func clientOptions(cfg Config) (*redis.UniversalOptions, error) {
 	opt.ReadTimeout = cfg.Timeout
 	opt.WriteTimeout = cfg.Timeout
 	opt.PoolTimeout = cfg.Timeout
-	opt.PoolSize = 64                                          // exceeds all concurrent pipelines, WAITs and liveness probes
-	opt.PipelinePoolSize = -1                                  // no separate pipeline pool, which would dial again
-	opt.MaxIdleConns = maxOverlapping + maxConcurrentWaits + 1 // concurrent batches and WAITs, plus a renewal
+	opt.PoolSize = 64                     // exceeds all concurrent pipelines, WAITs and liveness probes
+	opt.PipelinePoolSize = -1             // no separate pipeline pool, which would dial again
+	opt.MaxIdleConns = maxOverlapping + 1 // concurrent batches and WAITs, plus a renewal
 	// Use the connections in rotation and close idle ones, before a firewall forgets them.
 	opt.PoolFIFO = true
 	opt.ConnMaxIdleTime = time.Minute

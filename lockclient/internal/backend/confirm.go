@@ -61,15 +61,16 @@ func (bt *batch) addWait(ctx context.Context) {
 
 // pipeline returns the commands to send for bt.
 func (bt *batch) pipeline() []redis.Cmder {
+	cmds := bt.mergedCmds()
 	switch {
 	case bt.identity != nil:
-		return append(slices.Clip(bt.cmds), &bt.identity[0], &bt.identity[1])
+		return append(slices.Clip(cmds), &bt.identity[0], &bt.identity[1])
 	case bt.wait == nil:
-		return bt.cmds
+		return cmds
 	case bt.stats != nil:
-		return append(slices.Clip(bt.cmds), bt.wait, bt.stats)
+		return append(slices.Clip(cmds), bt.wait, bt.stats)
 	}
-	return append(slices.Clip(bt.cmds), bt.wait)
+	return append(slices.Clip(cmds), bt.wait)
 }
 
 // failure returns the error of one of bt's commands. If the command has run but its confirmation has

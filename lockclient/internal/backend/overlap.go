@@ -7,17 +7,19 @@ import (
 )
 
 const (
-	// maxOverlapping is how many ordinary batches may be in flight to one server.
-	maxOverlapping = 4
-	// A server is distant once distantAfter small batches in a row have taken distantRoundTrip. For a
-	// nearer one, a shared batch saves more than the wait for it costs.
+	// maxOverlapping is how many ordinary batches may be in flight to one server. With a renewal, they use all
+	// connections that the pool keeps. A client that waits for replicas leaves some of those to its WAITs.
+	maxOverlapping = 7
+	// A server is distant once distantAfter small batches in a row have taken distantRoundTrip, unless one was
+	// faster within nearMemory: a nearby server is slow under load too. For a nearer one, a shared batch
+	// saves more than the wait for it costs.
 	distantRoundTrip = 300 * time.Microsecond
 	distantAfter     = 3
-	// A Redis that answers within fastRoundTrip would be idle while the client reads the replies to
-	// one large batch and prepares the next. So its calls are split into fullBatches batches, of at least
-	// fullBatchSize calls each. With 64 callers, more batches cost more in INFO and system calls than they save.
+	nearMemory       = 5 * time.Second
+	// A Redis that answers within fastRoundTrip would be idle while the client reads the replies to one large
+	// batch and prepares the next, so many calls are split into several batches; see batchSize.
 	fastRoundTrip = 10 * time.Millisecond
-	fullBatches   = 3
+	// Below fullBatchSize calls, the script, the INFO commands and the system calls of a batch cost more than its calls.
 	fullBatchSize = 16
 	// serialAfterRefusal is how long batches stay on one connection after another could not be opened.
 	serialAfterRefusal = time.Minute
@@ -29,37 +31,51 @@ const (
 //   - Calls with the same key never overlap, so a withdrawal follows its abandoned acquisition, and waiters
 //     queue in the order in which they came.
 //   - Nothing but a full batch follows a batch that has taken two round trips, so a slow server gets few connections.
-//   - If a further connection is refused, its calls are sent again without overlap.
+//   - If a further connection is refused or stays silent, its calls are sent again without overlap.
 //
 // It does no I/O, and Server.mu guards it.
 type overlap struct {
 	inFlight    []*batch       // the ordinary ones, oldest first
 	keys        map[string]int // how many of their calls have each key
 	slowBatches int            // small batches in a row that have taken distantRoundTrip
+	nearUntil   time.Time
 	serialUntil time.Time
 }
 
-// admit returns how many of the first calls in queue may be sent now.
-func (o *overlap) admit(queue []*call, now time.Time, roundTrip time.Duration) int {
+// admit returns how many of the first calls in queue may be sent now, if up to limit batches may be in flight.
+func (o *overlap) admit(queue []*call, now time.Time, roundTrip time.Duration, limit int) int {
 	n := len(queue)
 	mayOverlap := !now.Before(o.serialUntil)
-	isFull := mayOverlap && n >= fullBatchSize && roundTrip > 0 && roundTrip < fastRoundTrip
-	if isFull {
-		n = min(n, max(fullBatchSize, (n+o.callsInFlight())/fullBatches))
+	isDistant := o.slowBatches >= distantAfter && !now.Before(o.nearUntil)
+	isFull := false
+	if mayOverlap && roundTrip > 0 && roundTrip < fastRoundTrip {
+		size := batchSize(n+o.callsInFlight(), limit, isDistant)
+		isFull = n >= max(fullBatchSize, size)
+		n = min(n, size)
 	}
 	if len(o.inFlight) == 0 {
 		return n
 	}
-	isDistant := o.slowBatches >= distantAfter
 	isLate := now.Sub(o.inFlight[0].began) >= 2*roundTrip
 	isWorthwhile := isFull || isDistant && !isLate
-	if !mayOverlap || !isWorthwhile || len(o.inFlight) >= maxOverlapping {
+	if !mayOverlap || !isWorthwhile || len(o.inFlight) >= limit {
 		return 0
 	}
 	if i := slices.IndexFunc(queue[:n], func(c *call) bool { return o.keys[c.Key] > 0 }); i >= 0 {
 		return i
 	}
 	return n
+}
+
+// batchSize returns the most calls for one batch, while that many are queued or in flight. Two batches keep both the
+// client and a nearby server busy, and more are useful only once these fill a script. With a distant server, a caller's
+// wait for the rest of its batch matters more, so the calls are spread over all connections.
+func batchSize(calls, limit int, isDistant bool) int {
+	spread := (calls + limit - 1) / limit
+	if isDistant {
+		return max(fullBatchSize/2, spread)
+	}
+	return max(fullBatchSize, min(calls/2, maxMerged), spread)
 }
 
 func (o *overlap) callsInFlight() (n int) {
@@ -97,13 +113,14 @@ func (o *overlap) end(bt *batch) {
 	o.inFlight = slices.DeleteFunc(o.inFlight, func(other *batch) bool { return other == bt })
 }
 
-// recordRoundTrip notes how long the reply to a batch of that many calls took. A large batch is slow at any
+// recordRoundTrip notes how long the reply to bt took. A large batch is slow at any
 // distance.
-func (o *overlap) recordRoundTrip(calls int, took time.Duration) {
+func (o *overlap) recordRoundTrip(bt *batch, took time.Duration) {
 	switch {
 	case took < distantRoundTrip:
 		o.slowBatches = 0
-	case calls < fullBatchSize:
+		o.nearUntil = bt.began.Add(nearMemory)
+	case len(bt.calls) < fullBatchSize:
 		o.slowBatches++
 	}
 }

@@ -18,15 +18,11 @@
 --         did not queue, pttl is the time left of the hold that ends first, fence is the last one
 --         granted, and holder is the stored value of one holder.
 --         "slots limit meta" if it is refused, with the limit and meta of a conflicting request.
-local call, id, ttl = redis.call, ARGV[1], ARGV[2]
+local call, id, ttl, meta = redis.call, ARGV[1], ARGV[2], ARGV[3]
 -- Fast path: a new exclusive request for a lock with no holder and no queue.
 if string.find(ARGV[4], '^x %d+ 0 ') and call('EXISTS', KEYS[1], KEYS[3], KEYS[5]) == 0 then
-  local t = call('TIME')
-  local fence = t[1] .. string.sub('00000' .. t[2], -6)
-  local since = string.sub(fence, 1, -4)
---#include raisefence.lua
-  call('SET', KEYS[1], id .. '|' .. fence .. '|' .. since .. '|' .. ARGV[3], 'PX', ttl)
-  return '1 ' .. fence .. ' ' .. since
+--#include clock.lua
+--#include grantfree.lua
 end
 
 local exclusive = string.byte(ARGV[4]) == 120 -- the letter x

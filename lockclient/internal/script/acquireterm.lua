@@ -17,18 +17,12 @@
 --         heartbeat makes that needless, and -1 without notes or if a promotion needs a review.
 --         The last field of a grant is when the term began.
 if redis.call('EXISTS', KEYS[7]) == 1 then return 'withdrawn' end
-if ARGV[5] ~= '0' then
---#include uptime.lua
-end
-local term_key, servers, is_assumed = KEYS[6], tonumber(ARGV[7]), ARGV[8] == '1'
 
 local function acquire()
 --#include acquire.lua
 end
 
-local on_miniredis = is_assumed and acquire
---#include readterm.lua
---#include firstterm.lua
+--#include termwait.lua
 
 -- refuse removes the hold that the request may have from an unproven grant or a hand-over, and returns reply.
 -- Another host would take that hold for running work, and skip its job.
@@ -39,11 +33,6 @@ local function refuse(reply)
   return reply
 end
 
-local function check_replicas()
---#include successor.lua
---#include census.lua
-end
-local outnumbered = is_assumed and check_replicas()
 if outnumbered then return refuse(outnumbered) end
 
 local function held_by_others()
@@ -61,16 +50,11 @@ local function held_by_others()
   return true
 end
 
-local left = began and began + ARGV[2] - now
-local is_settling = left and left > 0 and is_first_term()
-if is_settling then left = math.min(left, began + first_term_wait - now) end
-if left and left <= 0 then
+if may_grant then
   local answer = acquire()
   if string.sub(answer, 1, 2) ~= '1 ' then return answer end
---#include termnotes.lua
---#include heartbeat.lua
-  local covered = promoted and -1 or leased and -2 or notes and notes.covered or -1
-  return string.format('%s %.0f %.0f', answer, covered, began)
+--#include termfields.lua
+  return answer .. term_fields
 end
 if held_by_others() then
   local answer = acquire()

@@ -4,5 +4,6 @@
 -- KEYS  6 the record of the term; the others are as in acquire.lua
 -- ARGV  5 when that term began; the others are as in acquire.lua
 -- Returns "changed" if the record is another one, and otherwise what acquire.lua returns.
-if string.sub(redis.call('GET', KEYS[6]) or '', -#ARGV[5]) ~= ARGV[5] then return 'changed' end
+--#include sameterm.lua
+if not is_same_term then return 'changed' end
 --#include acquire.lua

@@ -15,6 +15,7 @@ type Call struct {
 	Source     string // Lua source, for a server that has not cached the script
 	NoResend   bool   // the call must not be repeated; all others are idempotent
 	ReadOnly   bool   // for health tracking: success does not prove that Redis accepts writes
+	Merger     Merger // nil unless the call may be merged with others of its batch
 }
 
 func (p program) call(k *Keys, keys []any, args ...any) Call {
@@ -113,6 +114,7 @@ func (r *Request) acquireCall(ticket uint64, repeated bool, n Notify, minUptime 
 	b = strconv.AppendUint(append(b, ' '), ticket, 10)
 	b = append(append(b, ' '), n.mode()...)
 	b = append(append(b, ' '), n.Channel...)
+	isNew := r.Limit == Exclusive && !repeated && ticket == 0 // as acquiremany.lua requires
 	if r.Trusted != nil {
 		var keys [len(r.Keys.all) + 1]any
 		copy(keys[:], r.Keys.all[:])
@@ -121,12 +123,19 @@ func (r *Request) acquireCall(ticket uint64, repeated bool, n Notify, minUptime 
 		if r.HandedOver != "" {
 			c.Args = append(c.Args, r.HandedOver)
 		}
+		if isNew {
+			return r.mergeable(c, acquireTrustedMany)
+		}
 		return c
 	}
 	if r.Servers > 0 {
 		keys := append(r.Keys.all[:], TermKey(r.Keys.prefix), r.tombstoneKey())
-		return acquireTerm.call(&r.Keys, keys, r.ID, r.TTL.Milliseconds(), r.Meta, string(b), minUptime.Milliseconds(), r.HandedOver,
+		c := acquireTerm.call(&r.Keys, keys, r.ID, r.TTL.Milliseconds(), r.Meta, string(b), minUptime.Milliseconds(), r.HandedOver,
 			r.Servers, r.AssumesServers)
+		if isNew {
+			return r.mergeable(c, acquireTermMany)
+		}
+		return c
 	}
 	script := acquire
 	if minUptime > 0 {
@@ -145,7 +154,7 @@ func (r *Request) Release(value string, atLeast time.Duration) Call {
 	if atLeast > 0 || r.Limit != Exclusive || r.needsTombstone() {
 		return r.Leave(value, atLeast)
 	}
-	return release.call(&r.Keys, r.Keys.all[:], r.ID)
+	return r.mergeable(release.call(&r.Keys, r.Keys.all[:], r.ID), releaseMany)
 }
 
 // NoSharedHold is the value with which Leave does not search the shared holds for the request.
