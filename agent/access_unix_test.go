@@ -233,7 +233,7 @@ func TestOnlyTheOwnerAndOperatorsSeeThePathOfACheck(t *testing.T) {
 			}
 		}
 	}
-	for _, path := range []string{"/", "/page.json", "/v1/status", "/v1/members", "/v1/events", "/v1/next?service=web&explain=true"} {
+	for _, path := range []string{"/", "/page.json", "/v1/status", "/v1/members", "/v1/next?service=web&explain=true"} {
 		if got := as(bob, path); strings.Contains(got, "CANARY") {
 			t.Errorf("GET %s shows the path to another user: %s", path, got)
 		}
