@@ -300,8 +300,13 @@ func recordRuns(t *testing.T, p peer, a *agent, env []string) {
 	a.ask(fmt.Sprintf(`POST /v1/history/hung {"lease":%q,"outcome":"yielded","stop_cause":"hung"}`, hung))
 	// In version 4 (v0.10.0), a run can have a forced stop.
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "--at-most", "1s", "--stop-timeout", "1s", "killed", "--", "sh", "-c", `trap "" TERM; sleep 600`)
-	// v0.18.0 keeps the scheduled time of a job in locks of its own, which lists must leave out.
+	// Version 1 of a job's record (v0.18.0) consists of locks, and version 2 (v0.19.0) is one key.
 	p.run(t, append(env, "PEER_NAME=b"), "job", "--expect", "CRON_TZ=UTC 0 3 * * *", "scheduled", "--", "true")
+	// Version 5 of the history (v0.19.0) marks maintenance. That release also has suspensions, and a log of alerts.
+	p.run(t, append(env, "PEER_NAME=b"), "lock", "scheduled", "--", "true")
+	a.ask(`PUT /v1/suspensions/scheduled {"reason":"é \"disks\""}`)
+	p.run(t, append(env, "PEER_NAME=b"), "job", "--expect", "CRON_TZ=UTC 0 3 * * *", "broken", "--", "false")
+	p.run(t, append(a.env, "XDG_STATE_HOME="+t.TempDir()), "alerts", "ops", "--", "true")
 	lease := at(a.await(`POST /v1/locks/mail%2F0 {"ttl_ms":300000}`).json, "lease")
 	a.await(fmt.Sprintf(`POST /v1/history/mail%%2F0 {"lease":%q,"kind":"shard","age_ms":2000,"lasted_ms":1500,"outcome":"yielded","reason":"é \"drained\""}`, lease))
 	p.spawn(t, append(env, "PEER_NAME=b"), "elect", "--ttl", "5m", "scheduler", "--", "sleep", "600")
@@ -320,9 +325,27 @@ func (f facts) addHistory(a *agent) {
 	}
 	for _, run := range runs {
 		f.addValues(fmt.Sprint("run of ", at(run, "name")), run,
-			"node", "fence", "started", "ended", "outcome", "exit_code", "reason", "expect_ms", "next_due", "time_zone", "forced_stop")
+			"node", "fence", "started", "ended", "outcome", "exit_code", "reason", "expect_ms", "next_due", "time_zone", "forced_stop", "maintenance")
 	}
+	f.addRecords(a)
 	f.add("metrics of runs", runMetric.FindAllString(a.metricsWithRuns(), -1)...)
+}
+
+// addRecords adds what v0.19.0 and later keep in Redis beside the history.
+func (f facts) addRecords(a *agent) {
+	for _, name := range []string{"scheduled", "broken"} {
+		record := at(a.ask("GET /v1/jobs/"+name+"/record").json, "record")
+		for _, run := range list(at(record, "taken")) {
+			f.addValues("record of "+name, record, "schedule", "time_zone", "ttl_ms", "failers")
+			f.addValues("taken time of "+name, run, "due", "node", "fence", "attempt", "outcome", "exit_code", "command.exact")
+		}
+	}
+	for _, s := range list(at(a.ask("GET /v1/suspensions").json, "suspensions")) {
+		f.addValues(fmt.Sprint("suspension of ", at(s, "name")), s, "reason", "by", "since")
+	}
+	for _, told := range list(at(a.ask("GET /v1/alerts/ops").json, "open")) {
+		f.addValues(fmt.Sprint("told alert ", at(told, "key")), told, "text", "since", "told", "by")
+	}
 }
 
 // metricsWithRuns returns a scrape that has the metrics of runs. The agent leaves them out when
