@@ -18,10 +18,11 @@ type RunSummary struct {
 	OwnerChanges uint64    // how often a run was on another node than the one before it
 }
 
-// RunSummaries returns the summaries of at most 200 names, in one round trip. Beyond that number,
+// RunSummaries returns the summaries of at most 1,000 names, in one round trip. Beyond that number,
 // Redis drops the names that have run only once, then those of KindJob and KindSlots, and among
-// equals the least recently used. Running elections are dropped after all others, except for jobs
-// with a RunReport.Expect, which are dropped last.
+// equals the least recently used. It never drops a running election or a job with a RunReport.Expect:
+// if those take all places, a new name gets no summary. A name of KindJob that has run only once
+// is dropped as soon as there are 200 summaries.
 func (c *Client) RunSummaries(ctx context.Context) ([]RunSummary, error) {
 	all, _, err := c.readSummaries(ctx, "")
 	return all, err

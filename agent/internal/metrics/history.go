@@ -22,7 +22,7 @@ var (
 
 // historyCollector exports metrics from the run history, in which Redis records each execution of
 // a command under a lock. At each scrape it reads one summary per lock name from Redis. Redis
-// keeps at most 200 summaries, which bounds the number of series.
+// keeps at most 1,000 summaries, which bounds the number of series.
 type historyCollector struct {
 	client  *lockclient.Client
 	cluster string

@@ -12,7 +12,8 @@ for i = 3, #ARGV, 3 do
     redis.call('HSET', KEYS[1], '\t' .. group, ARGV[i + 2] .. '\t0\t0\t' .. now)
     redis.call('ZADD', KEYS[2], now, lock)
     redis.call('ZADD', KEYS[3], 0, lock)
-    redis.call('ZADD', KEYS[5], now, group)
+    -- It may be a job with a deadline, so it gets a rank that record.lua protects.
+    redis.call('ZADD', KEYS[5], string.format('%.0f', now + 4 * ARGV[1]), group)
   end
 end
 for _, key in ipairs(KEYS) do

@@ -8,11 +8,12 @@
 --       12 max runs per name   13 max names   14 max bytes   15 max groups   16 retention in ms
 --       17 ms from the start until the next run is overdue; 0 if not stated, -1 for never   18 schedule
 --       19 stop cause, or empty   20 forced stop, or empty   21 1 if the run only excludes the group's own work
+--       22 number of groups beyond which a plain lock that has run once gets no summary
 -- Returns 1, or the text of an error. The error is not raised, because the client would conclude
 -- that Redis refuses locks too.
 local name, group, kind, node = ARGV[1], ARGV[2], ARGV[3], ARGV[10]
 local max_runs, max_names, max_bytes = tonumber(ARGV[12]), tonumber(ARGV[13]), tonumber(ARGV[14])
-local max_groups, keep_ms = tonumber(ARGV[15]), tonumber(ARGV[16])
+local max_groups, keep_ms, max_casual = tonumber(ARGV[15]), tonumber(ARGV[16]), tonumber(ARGV[22])
 local expect, stop_cause, forced_stop = ARGV[17], ARGV[19], ARGV[20]
 local now, total_bytes
 
@@ -205,8 +206,8 @@ local function deadline_in_force(runs)
   return 0
 end
 
--- summary_rank returns the rank of the group's summary. The lowest rank is evicted first. Releases
--- up to v0.7.0 write ranks 0 to 3 only.
+-- summary_rank returns the rank of the group's summary. The lowest rank is evicted first, and
+-- ranks 4 and 5 never are.
 local function summary_rank(runs)
   local is_election = kind == 'leader' or kind == 'shard'
   if kind == 'periodic' and deadline_in_force(runs) > 0 then return 5 end
@@ -214,6 +215,16 @@ local function summary_rank(runs)
   local unfinished = is_election and not last_success(runs)
   local recurs = #runs > 1 or unfinished
   return (recurs and 2 or 0) + (is_watched(kind) and 1 or 0)
+end
+
+-- surplus_group returns the group that must lose its summary now that group has one, or nil. If all others
+-- are protected, that is group itself.
+local function surplus_group()
+  local count = redis.call('ZCARD', KEYS[5])
+  local lowest = redis.call('ZRANGE', KEYS[5], 0, 0, 'WITHSCORES')
+  local rank = math.ceil((tonumber(lowest[2]) - now) / keep_ms)
+  if count > max_groups then return rank >= 4 and group or lowest[1] end
+  if count > max_casual and rank <= 0 then return lowest[1] end
 end
 
 -- update_summary updates the kind, the last success and the count of owner changes of the group.
@@ -225,9 +236,11 @@ local function update_summary(runs, owner_changed, kept_from)
   local changes = stored.changes + (owner_changed and kind ~= 'slots' and 1 or 0)
   redis.call('HSET', KEYS[1], '\t' .. group, table.concat({kind, format_int(success), format_int(changes), format_int(kept_from)}, '\t'))
   -- Each rank outweighs all differences in age.
-  redis.call('ZADD', KEYS[5], format_int(now + summary_rank(runs) * keep_ms), group)
-  if redis.call('ZCARD', KEYS[5]) > max_groups then
-    redis.call('HDEL', KEYS[1], '\t' .. redis.call('ZPOPMIN', KEYS[5])[1])
+  redis.call('ZADD', KEYS[5], format_int(kept_from + summary_rank(runs) * keep_ms), group)
+  local surplus = surplus_group()
+  if surplus then
+    redis.call('ZREM', KEYS[5], surplus)
+    redis.call('HDEL', KEYS[1], '\t' .. surplus)
   end
 end
 
