@@ -119,7 +119,7 @@ func (a *Agent) absencePart() part {
 
 func (a *Agent) locksPart() part {
 	start := func() error {
-		return a.locks.start(a.logger, a.membership.feed, a.registry.DataDir(), a.membership.cluster.View)
+		return a.locks.start(a.logger, a.membership, a.registry.DataDir())
 	}
 	return part{start: start, stop: a.locks.stop, kill: a.locks.abandon}
 }
@@ -157,6 +157,10 @@ func (a *Agent) serveAPI() error {
 	}
 	b := apiBackend{a.membership, a.monitor, a.reloader, a.log, a.lifecycle}
 	n := a.membership
+	elections := registry.Elections{
+		Registry: a.registry, Monitor: a.monitor.elections, RequireJoined: n.requireJoined, Inspect: a.locks.inspector(),
+		IsLeaving: a.lifecycle.leaveRequested.Load,
+	}
 	return a.reloader.serve(a.consul, httpapi.Agent{
 		View: b, Host: b, Admin: b, Process: b, Metrics: gatherers, Doctor: a.monitor.doctor, NameWarnings: a.dns.nameWarnings,
 		StoreWarnings: a.registry.StoreWarnings, OwnerlessInstances: a.registry.OwnerlessInstances, ZoneTag: a.cfg.ZoneTag, ConsulAddr: a.consulAddr,
@@ -164,10 +168,7 @@ func (a *Agent) serveAPI() error {
 		Picker:          picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, Feed: n.feed,
 		History: historyBackend{a.locks.leases, a.locks.expected}, Records: a.locks.leases,
 		Jobs: a.locks, Suspensions: a.locks.suspensions, Alerts: alertsBackend{a.locks.leases, a.monitor},
-		Elections: registry.Elections{
-			Registry: a.registry, Monitor: a.monitor.elections, RequireJoined: n.requireJoined, Inspect: a.locks.inspector(),
-			IsLeaving: a.lifecycle.leaveRequested.Load,
-		},
+		Elections: electionsBackend{elections, a.monitor}, RecordedShards: a.locks.recordedElections,
 		Answers: answersBackend{n.answers, n.requireJoined},
 	})
 }

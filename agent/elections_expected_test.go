@@ -10,6 +10,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/shard"
+	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
@@ -141,16 +142,49 @@ func TestHistoryNameLimitWarnsOnlyIfJobsRunRepeatedly(t *testing.T) {
 		}
 		defer locks.Close()
 		for round, want := range []bool{false, true} {
-			for i := range 200 {
+			for i := range 1000 {
 				report := lockclient.RunReport{Name: fmt.Sprint("invoice-", i), Kind: lockclient.KindPeriodic, Fence: uint64(round + 1), Outcome: lockclient.RunExited}
 				if err := locks.RecordRun(w.Context(), report); err != nil {
 					w.Fatal(err)
 				}
 			}
 			w.Sleep(time.Second)
-			if s := w.Status(n); s.Expected.Known != 200 || strings.Contains(fmt.Sprint(s.Warnings), "its limit") != want {
-				w.Errorf("after %d runs: %d known names, warnings %v; want 200, and a limit warning: %v", round+1, s.Expected.Known, s.Warnings, want)
+			if s := w.Status(n); s.Expected.Known != 1000 || strings.Contains(fmt.Sprint(s.Warnings), "watch_limit") != want {
+				w.Errorf("after %d runs: %d known names, warnings %v; want 1000, and a limit warning: %v", round+1, s.Expected.Known, s.Warnings, want)
 			}
+		}
+	})
+}
+
+// Only the last of twelve shards keeps crashing, after runs that are too long to look like a stall.
+func TestEveryShardIsExaminedForFailures(t *testing.T) {
+	slow.Simulation(t)
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		r := w.StartRedis()
+		n := w.Start(testcluster.Spec{Name: "p0", Redis: true})
+		locks, err := lockclient.Start(lockclient.Config{URL: "redis://" + r.Addr(), Dial: n.Dial})
+		if err != nil {
+			w.Fatal(err)
+		}
+		defer locks.Close()
+		g, err := shard.Start(w.Context(), shard.Config{
+			Name: "mail", Shards: 12, Agent: n.Client(), Locks: shard.InRedis(locks), History: true,
+			Run: func(ctx context.Context, s shard.Shard) error {
+				if s.Index == 11 && retry.Sleep(ctx, 30*time.Second) {
+					return errors.New("crashed")
+				}
+				<-ctx.Done()
+				return nil
+			},
+		})
+		if err != nil {
+			w.Fatal(err)
+		}
+		defer g.Close()
+		w.Sleep(110 * time.Second)
+		set, err := n.Client().ShardSet(w.Context(), "mail")
+		if err != nil || set.State != api.WorkFailing || set.Shards[11].WorkState != api.WorkFailing || set.Shards[10].WorkState != api.WorkRunning {
+			w.Errorf("ShardSet = %+v, %v; want the election and only its shard 11 failing", set, err)
 		}
 	})
 }

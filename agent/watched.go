@@ -24,7 +24,7 @@ func (lk *locking) readExpected() (s expected.Snapshot) {
 // readSnapshot reads those elections and jobs now.
 func (lk *locking) readSnapshot(ctx context.Context) (expected.Snapshot, error) {
 	suspensions, _ := lk.suspensions.Sync(ctx) // if Redis is down, the next read fails too
-	return expected.Read(ctx, lk.client, suspensions)
+	return expected.Read(ctx, lk.client, suspensions, expected.AnnouncedLocks(lk.membership.cluster.View()))
 }
 
 // completeSnapshot adds what the agent knows without a call to Redis.
@@ -33,6 +33,8 @@ func (lk *locking) completeSnapshot(s expected.Snapshot) expected.Snapshot {
 		s.Majority = lk.majorityState(st)
 	}
 	s.Suspensions = lk.suspensions.Known()
+	ms := lk.membership
+	s.HostLosses = ms.losses.Losses(ms.cluster.Stats().Unseen, ms.started)
 	return s
 }
 
@@ -41,7 +43,7 @@ func (lk *locking) Jobs(ctx context.Context) (api.Jobs, error) {
 	if lk.client == nil {
 		return api.Jobs{}, leases.NoRedisProblem()
 	}
-	s, err := lk.readSnapshot(ctx)
+	s, err := lk.expected.ReadNow(ctx)
 	return lk.completeSnapshot(s).Jobs(), leases.Problem("", err)
 }
 
@@ -49,6 +51,11 @@ func (lk *locking) Jobs(ctx context.Context) (api.Jobs, error) {
 func (lk *locking) RecentJobs() (api.Jobs, bool) {
 	s := lk.readExpected()
 	return s.Jobs(), s.Unknown == nil
+}
+
+// recordedElections returns the elections that the status would find in the history.
+func (lk *locking) recordedElections(problems []api.StatusProblem) []api.ShardSet {
+	return lk.readExpected().RecordedElections(problems)
 }
 
 // alertsBackend serves the routes of `peer alerts`.
@@ -64,7 +71,7 @@ func (b alertsBackend) Alerts(ctx context.Context) api.Alerts {
 	if lk.client != nil {
 		err := lk.stats().LastError
 		if err == nil {
-			s, err = lk.readSnapshot(ctx)
+			s, err = lk.expected.ReadNow(ctx)
 		}
 		if err != nil {
 			s = lk.expected.WithoutRedis()

@@ -13,7 +13,10 @@ type Jobs struct {
 
 // Job is a periodic job that the agents watch.
 type Job struct {
-	Name string `json:"name"`
+	Name  string    `json:"name"`
+	State WorkState `json:"state"`
+	// Unconfirmed says why nothing shows that Running still runs. State is then unconfirmed, unless the job has a problem.
+	Unconfirmed string `json:"unconfirmed,omitempty"`
 	// Schedule is the value of --expect without any CRON_TZ=: a cron expression, a duration or never. It is
 	// empty if no run has stated one.
 	Schedule string     `json:"schedule"`
@@ -21,6 +24,9 @@ type Job struct {
 	Problem  RunProblem `json:"problem"`   // failed, overdue, unwatched or empty
 	// Retrying is set while the last run has failed, which is no problem yet because another attempt follows.
 	Retrying bool `json:"retrying,omitempty"`
+	// Attempt and Attempts number the newest run, while the job is being retried and after a retry has succeeded.
+	Attempt  int `json:"attempt,omitempty"`
+	Attempts int `json:"attempts,omitempty"`
 
 	LastSuccess *time.Time  `json:"last_success"` // when the last successful run ended
 	NextDue     *time.Time  `json:"next_due"`     // null if that is unknown, or until a suspension without an end is over

@@ -32,6 +32,7 @@ type Shards struct {
 // If it allows several leaders at a time (slots), only one of them is shown.
 type ShardSet struct {
 	Name    string      `json:"name"`
+	State   WorkState   `json:"state"`   // the election's problem, or else the worst state of its shards
 	Service string      `json:"service"` // the service that the owners announce, or ""
 	Shards  []Shard     `json:"shards"`  // all shards, in order
 	Hosts   []ShardHost `json:"hosts"`   // the hosts with an announced candidate, sorted by name
@@ -50,6 +51,10 @@ type Shard struct {
 	// State is the state of the owner's member, and is omitted if that is alive or unknown. A leader on a
 	// failed host remains the owner until its lock expires, or for longer if only its agent has failed.
 	State State `json:"state,omitempty"`
+	// WorkState is the agent's verdict on the shard or the leader.
+	WorkState WorkState `json:"work_state"`
+	// Unconfirmed says why nothing shows that the owner still runs.
+	Unconfirmed string `json:"unconfirmed,omitempty"`
 }
 
 // ShardHost is a host with candidates.

@@ -12,12 +12,37 @@ func (s Snapshot) Jobs() api.Jobs {
 	out := api.Jobs{AsOf: s.At, Jobs: []api.Job{}}
 	for _, n := range s.Names {
 		if n.Kind == lockclient.KindPeriodic {
-			out.Jobs = append(out.Jobs, s.job(n))
+			job := s.job(n)
+			job.State = s.stateOfJob(n, job)
+			out.Jobs = append(out.Jobs, job)
 		}
 	}
 	return out
 }
 
+// stateOfJob returns the state of n, of which job has the facts. The first case that applies wins.
+func (s Snapshot) stateOfJob(n Name, job api.Job) api.WorkState {
+	unexcused, _ := n.judge(s.At)
+	switch {
+	case job.Problem != "":
+		return api.WorkState(job.Problem)
+	case job.Unconfirmed != "":
+		return api.WorkUnconfirmed
+	case job.Retrying:
+		return api.WorkRetrying
+	case job.Running != nil:
+		return api.WorkRunning
+	case job.Suspension != nil:
+		return api.WorkSuspended
+	case s.pauseExplains(n, unexcused):
+		return api.WorkPaused
+	case job.LastRun != nil && succeeded(n.Runs[0][0]):
+		return api.WorkOK
+	}
+	return api.WorkIdle
+}
+
+// job returns the facts about n, without its state.
 func (s Snapshot) job(n Name) api.Job {
 	job := api.Job{Name: n.Name}
 	suspension := s.Suspensions.Of(n.Name)
@@ -33,6 +58,8 @@ func (s Snapshot) job(n Name) api.Job {
 	runs := n.Runs[0]
 	job.Problem, _ = s.problemOf(n)
 	job.Retrying = n.IsRetrying
+	job.Attempt = n.Attempt
+	job.Attempts = n.Attempts
 	job.Schedule = schedule.Stated(runs[0])
 	if !n.LastSuccess.IsZero() {
 		job.LastSuccess = new(n.LastSuccess)
@@ -42,6 +69,9 @@ func (s Snapshot) job(n Name) api.Job {
 	}
 	if runs[0].Outcome == lockclient.RunRunning {
 		job.Running = new(lockinfo.APIRun(runs[0]))
+		if hold, isHeld := s.holdOf(n.Name, runs[0].Fence); isHeld { // otherwise it has ended since its run was read
+			job.Unconfirmed = s.doubtAbout(hold)
+		}
 	}
 	if due, _ := schedule.Due(s.afterSuspension(n)); !due.IsZero() {
 		job.TimeZone = due.Location().String()

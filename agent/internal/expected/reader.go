@@ -114,6 +114,18 @@ func (r *Reader) Snapshot() Snapshot {
 	return s
 }
 
+// ReadNow reads a snapshot of its own, and keeps it as the last known one.
+func (r *Reader) ReadNow(ctx context.Context) (Snapshot, error) {
+	s, err := r.read(ctx)
+	if err == nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.last = s
+		r.lastAt = time.Now()
+	}
+	return s, err
+}
+
 // WithoutRedis returns the Snapshot for a time at which Redis is known to be down.
 func (r *Reader) WithoutRedis() Snapshot {
 	r.mu.Lock()

@@ -13,14 +13,27 @@ import (
 // retryPatience is how long a failure with attempts left is withheld. A waiting host begins the next one within 25 s.
 const retryPatience = time.Minute
 
-// readRetries sets IsRetrying. Only the records of failed jobs are read.
+// readRetries sets IsRetrying, Attempt and Attempts. It reads only the records of jobs whose runs look like attempts.
 func (s *Snapshot) readRetries(ctx context.Context, c *lockclient.Client) error {
 	return inParallel(ctx, s.Names, func(ctx context.Context, n *Name) error {
-		if problem, _ := n.judge(s.At); problem != api.RunFailed {
+		if n.Kind != lockclient.KindPeriodic || len(n.Runs) == 0 {
+			return nil
+		}
+		runs := n.Runs[0]
+		problem, _ := judgeJob(runs, s.At)
+		mayBeRetrying := problem == api.RunFailed && (runs[0].Ended.IsZero() || s.At.Sub(runs[0].Ended) < retryPatience)
+		hasRecovered := succeeded(runs[0]) && len(runs) > 1 && !succeeded(runs[1])
+		if !mayBeRetrying && !hasRecovered {
 			return nil
 		}
 		state, err := lockinfo.ReadJob(ctx, c, n.Name)
-		n.IsRetrying = isRetrying(state, n.Runs[0])
+		n.IsRetrying = mayBeRetrying && isRetrying(state, runs)
+		if record := state.Record; record != nil && record.Last.Fence == runs[0].Fence {
+			if n.IsRetrying || hasRecovered && record.Last.Attempt > 1 {
+				n.Attempt = record.Last.Attempt
+				n.Attempts = record.Last.Attempts
+			}
+		}
 		return err
 	})
 }

@@ -3,7 +3,6 @@ package expected
 import (
 	"cmp"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -18,15 +17,12 @@ import (
 )
 
 const (
-	// sampledShards is how many shards of an election are read. A bad release fails on all shards,
-	// and a single shard that stands still is reported from gossip.
-	sampledShards = 8
 	// recentRuns is how many runs of each lock are read: a long streak of failures, and the run after it.
 	recentRuns = longStreak + 1
 	// allRuns and maxSummaries are the limits of the history in Redis.
 	allRuns      = 100
-	maxSummaries = 200
-	// maxInspections bounds the names whose locks are read at the same time.
+	maxSummaries = 1000
+	// maxInspections bounds the names whose records are read at the same time.
 	maxInspections = 32
 )
 
@@ -37,12 +33,14 @@ type Snapshot struct {
 	Full  bool      // the history has no room for the summary of a further election or periodic job
 	// Unknown is set if the present state cannot be read. Nothing in Names then shows that work runs.
 	Unknown *api.Unknown
-	// Majority describes the primary. Read leaves it to the caller.
+	// Majority describes the primary, and HostLosses comes from a HostLog. Read leaves both to the caller.
 	Majority    majority.State
+	HostLosses  map[string]time.Time
 	Suspensions suspension.State
 
 	// holds has the holds of the locks under which work seems to run, by the lock's name.
-	holds map[string][]lockclient.Hold
+	holds     map[string][]lockclient.Hold
+	holdsRead time.Time // by this host's clock
 }
 
 // namesOnly returns what is still known of s at that age.
@@ -52,11 +50,14 @@ func (s Snapshot) namesOnly(age time.Duration) Snapshot {
 		out.Names = append(out.Names, Name{Name: n.Name, Kind: n.Kind})
 		out.Unknown.Names = append(out.Unknown.Names, n.Name)
 	}
+	for _, p := range s.Problems() {
+		out.Unknown.Problems = append(out.Unknown.Problems, api.ExpectedName{Name: p.Subject, Problem: api.RunProblem(p.Condition), Text: p.Text})
+	}
 	return out
 }
 
-// Read reads a Snapshot from Redis.
-func Read(ctx context.Context, c *lockclient.Client, suspensions suspension.State) (Snapshot, error) {
+// Read reads a Snapshot from Redis. announced comes from AnnouncedLocks.
+func Read(ctx context.Context, c *lockclient.Client, suspensions suspension.State, announced []string) (Snapshot, error) {
 	summaries, err := lockclient.Private(private.LockOptions{}).WatchedSummaries(ctx, c)
 	if err != nil {
 		return Snapshot{}, err
@@ -87,67 +88,31 @@ func Read(ctx context.Context, c *lockclient.Client, suspensions suspension.Stat
 	if err := s.readIgnored(ctx, c); err != nil {
 		return Snapshot{}, err
 	}
-	if err := s.readHolds(ctx, c); err != nil {
+	if err := s.readHolds(ctx, c, announced); err != nil {
 		return Snapshot{}, err
 	}
 	return s, nil
 }
 
-// readHolds sets holds.
-func (s *Snapshot) readHolds(ctx context.Context, c *lockclient.Client) error {
-	var locks []string
-	for _, n := range s.Names {
-		for _, run := range n.running() {
-			locks = append(locks, run.Name)
-		}
-	}
-	infos, err := lockclient.Private(private.LockOptions{}).InspectAll(ctx, c, locks)
-	s.holds = map[string][]lockclient.Hold{}
-	for _, info := range infos {
-		s.holds[info.Name] = info.Holds
-	}
-	return err
-}
-
-// holdOf returns the hold of lock that has this fence, unless its holder has released it.
-func (s Snapshot) holdOf(lock string, fence uint64) (hold lockclient.Hold, isHeld bool) {
-	for _, hold := range s.holds[lock] {
-		if hold.Fence == fence && !hold.Released {
-			return hold, true
-		}
-	}
-	return hold, false
-}
-
-// running returns the runs of n that have not ended, and still hold their lock.
-func (n Name) running() (out []lockclient.Run) {
-	for _, runs := range n.Runs {
-		if runs[0].Outcome == lockclient.RunRunning {
-			out = append(out, runs[0])
-		}
-	}
-	return out
-}
-
 // makesRoom reports whether the history drops n for a further name, because it has run only once.
 func (n Name) makesRoom() bool {
 	if len(n.Runs) == 0 {
-		return true
+		return false
 	}
 	last := n.Runs[0][0]
 	return len(n.Runs[0]) == 1 && last.Expect <= 0 && (n.Kind == lockclient.KindPeriodic || succeeded(last))
 }
 
-// locks returns the names of the locks of n that are read.
+// locks returns the names of the locks of n. Only the roster has the number of shards. Without candidates,
+// all shards stand still alike, so the first one stands for them.
 func (n Name) locks() []string {
-	if n.Kind != lockclient.KindShard {
+	switch {
+	case n.Kind != lockclient.KindShard:
 		return []string{n.Name}
+	case len(n.Roster.Holds()) == 0 && len(n.Lock.Holds()) > 0: // a long name has no roster
+		return locksOf(n.Name, api.MaxShards)
 	}
-	names := make([]string, sampledShards)
-	for i := range names {
-		names[i] = elector.LockName(n.Name, sampledShards, i)
-	}
-	return names
+	return locksOf(n.Name, max(elector.ShardsOnRoster(n.Roster), 1))
 }
 
 // readRuns sets the Runs of the selected names.
@@ -183,19 +148,19 @@ func (s *Snapshot) readRuns(ctx context.Context, c *lockclient.Client, perLock i
 
 // readLocks sets the Lock and the Roster of each election.
 func (s *Snapshot) readLocks(ctx context.Context, c *lockclient.Client) error {
-	return inParallel(ctx, s.Names, func(ctx context.Context, n *Name) error {
-		if n.Kind == lockclient.KindPeriodic {
-			return nil
+	var names []string
+	var targets []*api.Lock
+	for i, n := range s.Names {
+		if n.Kind != lockclient.KindPeriodic {
+			names = append(names, n.locks()[0], api.RosterLock(n.Name))
+			targets = append(targets, &s.Names[i].Lock, &s.Names[i].Roster)
 		}
-		for name, into := range map[string]*api.Lock{n.locks()[0]: &n.Lock, api.RosterLock(n.Name): &n.Roster} {
-			info, err := c.Inspect(ctx, name)
-			if err != nil && !errors.Is(err, lockclient.ErrBadName) { // a long name has no roster
-				return err
-			}
-			*into = lockinfo.APILock(info)
-		}
-		return nil
-	})
+	}
+	infos, err := lockclient.Private(private.LockOptions{}).InspectAll(ctx, c, names)
+	for i, info := range infos {
+		*targets[i] = lockinfo.APILock(info)
+	}
+	return err
 }
 
 // inParallel calls read for each name, up to maxInspections at a time, and returns the first error.

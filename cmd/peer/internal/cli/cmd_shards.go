@@ -22,12 +22,22 @@ func shardsCommand() *cmdline.Command {
 		Synopsis: "[-o FORMAT] [--addr ADDR] [NAME]",
 		Summary:  "list leaders and shard owners",
 		Description: `
-Lists the elections: how many shards each has, how many of them have no owner, and how many
-each host owns. In an election without shards, the leader is shown as the owner of shard 0.
-With NAME it lists each shard of that election: its owner, its fencing token, and for how
-long it has had that owner; -o name prints only the owners.
+Lists the elections: their state, how many shards each has, how many of them have no owner, and how
+many each host owns. In an election without shards, the leader is shown as the owner of shard 0.
+With NAME it lists each shard of that election: its owner, its fencing token, for how
+long it has had that owner, and its state; -o name prints only the owners.
 A host whose candidate is not eligible is marked, and a note gives the reason.
-An owner whose host has failed is marked too: it keeps its lock until that expires.
+
+A leader or a shard has one of these states, and an election has the worst one of its shards:
+
+  running       its owner holds the lock, and keeps renewing it
+  unconfirmed   its owner holds the lock, but nothing shows that its process still lives
+  unhealthy     its owner's check fails
+  unowned       it has no owner, as during a failover
+  failing       its command keeps crashing or hanging
+  stalled       the election has had no working owner for 25 s
+  suspended     it does not start until it is resumed
+  paused        it may only be waiting for a new Redis primary
 
 The data comes from gossip, so an election is missing if none of its candidates has an agent.
 ` + "`peer locks`" + ` shows its leader.
@@ -83,14 +93,17 @@ func runShards(inv *invocation) error {
 				inv.Note("%s is not eligible for %s: %s", output.Cell(h.Node), output.Cell(election.Name), output.Cell(cmp.Or(h.Reason, string(h.Ineligible))))
 			}
 		}
-		if i := slices.IndexFunc(election.Shards, ownerHasFailed); i >= 0 {
-			inv.Note("%s holds the lock of %s, but that host has failed; unless only its agent is down, nothing runs until the lock expires",
-				output.Cell(election.Shards[i].Node), output.Cell(election.Name))
+		if i := slices.IndexFunc(election.Shards, func(s api.Shard) bool { return s.Unconfirmed != "" }); i >= 0 {
+			shard := election.Shards[i]
+			inv.Note("%s may no longer run on %s: %s", output.Cell(election.Name), output.Cell(shard.Node), output.Cell(shard.Unconfirmed))
 		}
 		for _, c := range election.Conflicts {
 			inv.Note("%s has %d shards, but a candidate on %s wants %d: start it with the same --shards",
 				output.Cell(election.Name), len(election.Shards), output.Cell(c.Node), max(c.Shards, 1))
 		}
+	}
+	if len(all.Elections) > 0 && all.Elections[0].State == "" {
+		inv.Note(agentSendsNoStates)
 	}
 	noteSuspensions(inv, all.Elections)
 	return inv.Print(f, doc)
@@ -112,7 +125,7 @@ func noteSuspensions(inv *invocation, elections []api.ShardSet) {
 }
 
 func drawElections(t *output.Table, all api.Shards, wide bool) {
-	t.SetHeader("NAME", "SHARDS", "UNOWNED", "SERVICE", "HOSTS")
+	t.SetHeader("NAME", "SHARDS", "UNOWNED", "STATE", "SERVICE", "HOSTS")
 	for _, election := range all.Elections {
 		var hosts []string
 		for _, h := range hostsAndOwners(election) {
@@ -127,18 +140,13 @@ func drawElections(t *output.Table, all api.Shards, wide bool) {
 			hosts = append(hosts, text)
 		}
 		list := output.JoinTruncated(hosts)
-		style := output.Plain
 		if wide {
 			list = strings.Join(hosts, ", ")
 		}
-		if len(election.Unowned) > 0 || slices.ContainsFunc(election.Shards, ownerHasFailed) {
-			style = output.Bad
-		}
-		t.Add(style, election.Name, strconv.Itoa(len(election.Shards)), strconv.Itoa(len(election.Unowned)), election.Service, list)
+		t.Add(styleOf(election.State), election.Name, strconv.Itoa(len(election.Shards)), strconv.Itoa(len(election.Unowned)),
+			describe.WorkState(election.State), election.Service, list)
 	}
 }
-
-func ownerHasFailed(s api.Shard) bool { return s.State == api.StateFailed }
 
 // hostsAndOwners returns the hosts of election, including that of a leader which only Redis shows.
 func hostsAndOwners(election api.ShardSet) []api.ShardHost {
@@ -156,21 +164,18 @@ func hostsAndOwners(election api.ShardSet) []api.ShardHost {
 }
 
 func drawShards(t *output.Table, election api.ShardSet) {
-	t.SetHeader("SHARD", "OWNER", "FENCE", "FOR")
+	t.SetHeader("SHARD", "OWNER", "FENCE", "FOR", "STATE")
 	for _, s := range election.Shards {
 		if s.Since == nil {
-			t.Add(output.Bad, strconv.Itoa(s.Shard), "-", "-", "-")
+			t.Add(styleOf(s.WorkState), strconv.Itoa(s.Shard), "-", "-", "-", describe.WorkState(s.WorkState))
 			continue
 		}
 		owner := s.Node
 		if s.State != "" {
 			owner += " (" + string(s.State) + ")"
 		}
-		style := output.Plain
-		if ownerHasFailed(s) {
-			style = output.Bad
-		}
-		t.Add(style, strconv.Itoa(s.Shard), owner, fmt.Sprint(s.Fence), output.FormatDuration(max(time.Since(*s.Since), 0)))
+		held := output.FormatDuration(max(time.Since(*s.Since), 0))
+		t.Add(styleOf(s.WorkState), strconv.Itoa(s.Shard), owner, fmt.Sprint(s.Fence), held, describe.WorkState(s.WorkState))
 	}
 }
 

@@ -72,6 +72,16 @@ var topTabs = []struct {
 			return err
 		},
 	},
+	{
+		"jobs",
+		output.Layout{Minor: []string{"SCHEDULE", "NEXT DUE", "LAST RUN"}, Names: []string{"NAME"}},
+		func(ctx context.Context, c *api.Client, _ string, t *output.Table) error {
+			jobs, err := c.Jobs(ctx)
+			slices.SortStableFunc(jobs.Jobs, func(a, b api.Job) int { return cmp.Compare(describe.ToneOf(b.State), describe.ToneOf(a.State)) })
+			drawJobs(t, jobs, false)
+			return err
+		},
+	},
 }
 
 const (

@@ -1,0 +1,72 @@
+package expected
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/peerhq/peer/agent/internal/text"
+	"github.com/peerhq/peer/internal/base/private"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// A held lock is no evidence of work, because it outlives its holder by up to its time to live. A renewal is.
+
+// renewalLimit returns for how long a living holder may leave its lease unrenewed. It renews after an eighth of the
+// time to live, so the limit allows for one lost renewal and a busy host.
+func renewalLimit(ttl time.Duration) time.Duration { return ttl/4 + 2*time.Second }
+
+// doubtAbout says why nothing shows that the process of hold still lives, or returns "".
+func (s Snapshot) doubtAbout(hold lockclient.Hold) string {
+	age := s.At.Sub(hold.Since)
+	hidesRenewals := hold.ExpiresIn > hold.TTL // a minimum hold keeps the lock for longer than a renewal does
+	if !hidesRenewals {
+		age = min(age, hold.TTL-hold.ExpiresIn) // a waiter's first lease is shorter than its time to live
+	}
+	lostAt, wasLost := s.HostLosses[hold.Node]
+	switch {
+	case wasLost && lostAt.After(s.holdsRead.Add(-age)):
+		return "the host " + hold.Node + " has failed or gone missing, and no renewal of its lease has been seen since"
+	case !hidesRenewals && age > renewalLimit(hold.TTL):
+		return "its lease has not been renewed for " + text.ShortDuration(age)
+	}
+	return ""
+}
+
+// readHolds reads the holds of the runs that have not ended, and of further locks.
+func (s *Snapshot) readHolds(ctx context.Context, c *lockclient.Client, further []string) error {
+	locks := slices.Clone(further)
+	for _, n := range s.Names {
+		for _, run := range n.running() {
+			locks = append(locks, run.Name)
+		}
+	}
+	slices.Sort(locks)
+	s.holdsRead = time.Now()
+	infos, err := lockclient.Private(private.LockOptions{}).InspectAll(ctx, c, slices.Compact(locks))
+	s.holds = map[string][]lockclient.Hold{}
+	for _, info := range infos {
+		s.holds[info.Name] = info.Holds
+	}
+	return err
+}
+
+// holdOf returns the hold of lock that has this fence, unless its holder has released it.
+func (s Snapshot) holdOf(lock string, fence uint64) (hold lockclient.Hold, isHeld bool) {
+	for _, hold := range s.holds[lock] {
+		if hold.Fence == fence && !hold.Released {
+			return hold, true
+		}
+	}
+	return hold, false
+}
+
+// running returns the runs of n that have not ended, and still hold their lock.
+func (n Name) running() (out []lockclient.Run) {
+	for _, runs := range n.Runs {
+		if runs[0].Outcome == lockclient.RunRunning {
+			out = append(out, runs[0])
+		}
+	}
+	return out
+}

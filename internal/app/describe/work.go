@@ -1,0 +1,75 @@
+package describe
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/peerhq/peer/agent/api"
+)
+
+// A Tone selects the colour in which the commands and the status page show a state.
+type Tone int
+
+// The tones, worst last.
+const (
+	ToneGood Tone = iota
+	ToneQuiet
+	ToneWarn
+	ToneBad
+)
+
+// ToneOf returns the tone of state. A state that this release does not know is not good.
+func ToneOf(state api.WorkState) Tone {
+	switch state {
+	case api.WorkOK, api.WorkRunning:
+		return ToneGood
+	case api.WorkIdle, api.WorkSuspended:
+		return ToneQuiet
+	case api.WorkFailed, api.WorkOverdue, api.WorkUnowned, api.WorkUnhealthy, api.WorkFailing, api.WorkStalled, api.WorkNoCandidates:
+		return ToneBad
+	}
+	return ToneWarn
+}
+
+// WorkState returns the word for state, which is empty if the agent is too old to send one.
+func WorkState(state api.WorkState) string { return cmp.Or(string(state), "unknown") }
+
+// JobState returns the state of job, followed by the run and the suspension that it does not imply:
+// "ok", "running on b" or "failed, unconfirmed on b, suspended".
+func JobState(job api.Job) string {
+	parts := []string{WorkState(job.State)}
+	if job.Running != nil {
+		run := RunState(job)
+		if run == job.State {
+			parts = nil
+		}
+		parts = append(parts, string(run)+" on "+job.Running.Node)
+	}
+	if job.Suspension != nil && job.State != api.WorkSuspended {
+		parts = append(parts, string(api.WorkSuspended))
+	}
+	return strings.Join(parts, ", ")
+}
+
+// RunState returns the state of job.Running, which a problem of the job may hide in job.State.
+func RunState(job api.Job) api.WorkState {
+	if job.Unconfirmed != "" {
+		return api.WorkUnconfirmed
+	}
+	return api.WorkRunning
+}
+
+// Attempt says how far a job with --attempts has got, or returns "".
+func Attempt(job api.Job) string {
+	attempt := fmt.Sprintf("attempt %d of %d", job.Attempt, job.Attempts)
+	switch {
+	case job.Attempt == 0:
+		return ""
+	case job.Running != nil:
+		return attempt
+	case job.Retrying:
+		return attempt + " has failed, and another follows"
+	}
+	return "succeeded at " + attempt
+}
