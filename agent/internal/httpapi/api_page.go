@@ -79,15 +79,19 @@ func parsePageQuery(q *query) (web.Query, error) {
 }
 
 func (a pageAPI) html(r *request) (any, error) {
+	var b bytes.Buffer
+	status := http.StatusOK
 	q, err := parsePageQuery(r.query)
 	if err != nil {
-		return nil, err
+		status = http.StatusBadRequest
+		err = a.pages.RenderRefusal(&b, toProblem(err))
+	} else {
+		err = a.pages.Render(&b, a.view(r.Context(), q))
 	}
-	var b bytes.Buffer
-	if err := a.pages.Render(&b, a.view(r.Context(), q)); err != nil {
+	if err != nil {
 		panic(err) // the template is embedded and renders every view
 	}
-	return rawResponse{http.StatusOK, "text/html; charset=utf-8", b.Bytes()}, nil
+	return rawResponse{status, "text/html; charset=utf-8", b.Bytes()}, nil
 }
 
 // data serves the page's content as JSON, from which its script refreshes it.
@@ -119,6 +123,9 @@ func (a pageAPI) view(ctx context.Context, q web.Query) web.View {
 		wg.Go(func() { history, snap.HistoryProblem = a.runHistory(ctx, q, snap.Status.Events.Seq) })
 		if jobs, ok := a.agent.Jobs.RecentJobs(); ok {
 			snap.Jobs = jobs.Jobs
+		}
+		if a.agent.RecordedShards != nil {
+			snap.RecordedShards = a.agent.RecordedShards(snap.Status.Verdict.Problems)
 		}
 		a.addLocks(ctx, &snap)
 		wg.Wait()

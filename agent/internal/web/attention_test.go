@@ -26,7 +26,8 @@ func TestLocksWithWaitersComeFirstAndFinishedJobsLast(t *testing.T) {
 
 func TestFilterFindsFailedJobs(t *testing.T) {
 	s := web.Snapshot{Query: web.Query{Filter: "failed"}, Status: api.Status{AsOf: asOf}}
-	s.History.Runs = []api.Run{runBetween("backup", "a", 10, 5, api.RunExited, 1, ""), runBetween("report", "a", 10, 5, api.RunExited, 0, "")}
+	s.Jobs = []api.Job{{Name: "backup", State: api.WorkFailed}, {Name: "report", State: api.WorkOK}}
+	s.History.Runs = []api.Run{runBetween("one-off", "a", 10, 5, api.RunExited, 1, "")}
 	if rows := web.NewView(s).Jobs.Rows; len(rows) != 1 || rows[0].Name != "backup" {
 		t.Errorf("jobs = %+v, want only backup", rows)
 	}

@@ -16,14 +16,16 @@ import (
 // Detail is the header and the tables of a detail page, which is about one member, service,
 // election or lock.
 type Detail struct {
-	Kind    Kind    `json:"kind"`
-	Name    string  `json:"name"`
-	State   string  `json:"state"` // selects the icon: alive, suspect, failed, left (also for unknown), held or freed
-	Summary string  `json:"summary"`
-	Command string  `json:"command"` // the CLI command that shows the same data
-	JSON    string  `json:"json"`    // the API path of the same data
-	Facts   []Fact  `json:"facts"`
-	Tables  []Table `json:"tables"`
+	Kind     Kind      `json:"kind"`
+	Noun     string    `json:"noun"` // Kind, or "job" for the lock of a job
+	Name     string    `json:"name"`
+	State    string    `json:"state"` // selects the icon: alive, suspect, failed, left (also for unknown), held or freed
+	Summary  string    `json:"summary"`
+	Command  string    `json:"command"`  // the CLI command that shows the same data
+	JSON     string    `json:"json"`     // the API path of the same data
+	Problems []Warning `json:"problems"` // those of the subject, with their fixes
+	Facts    []Fact    `json:"facts"`
+	Tables   []Table   `json:"tables"`
 }
 
 // Table is one table of a detail page.
@@ -164,23 +166,26 @@ func filterSlice[T any](list []T, f func(T) bool) []T {
 }
 
 // newDetail returns the Detail of s, which must be a result of narrowToSubject.
-func newDetail(s Snapshot) Detail {
+func newDetail(s Snapshot, b timelineBuilder) Detail {
 	q := s.Query
-	d := Detail{Kind: q.Kind, Name: sanitize(q.Name), State: "left", Facts: []Fact{}, Tables: []Table{}}
+	d := Detail{
+		Kind: q.Kind, Noun: string(q.Kind), Name: sanitize(q.Name), State: "left",
+		Problems: problemsOfSubject(s.Status, q), Facts: []Fact{}, Tables: []Table{},
+	}
 	switch q.Kind {
 	case KindMember:
-		d.fillMember(s)
+		d.fillMember(s, b)
 	case KindService:
 		d.fillService(s)
 	case KindElection:
-		d.fillElection(s)
+		d.fillElection(s, b)
 	case KindLock:
-		d.fillLock(s)
+		d.fillLock(s, b)
 	}
 	return d
 }
 
-func (d *Detail) fillMember(s Snapshot) {
+func (d *Detail) fillMember(s Snapshot, b timelineBuilder) {
 	name := s.Query.Name
 	now := s.Status.AsOf
 	f := newFilter(s.Query.Filter)
@@ -219,7 +224,7 @@ func (d *Detail) fillMember(s Snapshot) {
 		}
 	}
 	d.addInstances("Service", f, rows)
-	d.addRuns(s, filterSlice(s.History.Runs, func(r api.Run) bool { return r.Node == name }))
+	d.addRuns(b, filterSlice(s.History.Runs, func(r api.Run) bool { return r.Node == name }))
 }
 
 func (d *Detail) fillService(s Snapshot) {
@@ -274,23 +279,20 @@ func (d *Detail) addInstances(firstHeading string, f filter, rows []Row) {
 	d.addTable("Instances", f, []string{firstHeading, "ID", "Address", "Health", "Why", "Weight", "Tags and meta"}, rows)
 }
 
-func (d *Detail) fillElection(s Snapshot) {
+func (d *Detail) fillElection(s Snapshot, b timelineBuilder) {
 	d.Command = sanitize(hint.Line("peer shards %s", s.Query.Name))
 	d.JSON = apiPath("/v1/shards", s.Query.Name)
-	d.Summary = "no agent announces a candidate for this election"
-	if suspension, found := suspensionOf(s.Status.Suspensions, s.Query.Name); found {
-		d.Summary = suspendedNote(suspension, s.Status.AsOf) + "; " + d.Summary
-	}
-	if state, note := newHostStates(s.Members).troubleOfRuns(s.History.Runs); state != "" {
-		d.State = state
-		d.Summary += note
+	d.State, d.Summary = b.summarizeElection(b.withoutCandidates(s.Query.Name))
+	if u := s.Status.Expected.Unknown; u != nil && slices.Contains(u.Names, s.Query.Name) {
+		d.State = "suspect"
+		d.Summary = describeUnknown(u, s.Query.Name)
 	}
 	for _, set := range s.Shards.Elections {
-		d.State, d.Summary = summarizeElection(set, s.Status, newHostStates(s.Members))
+		d.State, d.Summary = b.summarizeElection(set)
 		d.addFact("announced as the service", set.Service)
 		d.addShards(s, set)
 	}
-	d.addRuns(s, s.History.Runs)
+	d.addRuns(b, s.History.Runs)
 }
 
 // addShards adds a table of the election's shards: the owner of each, and the holder and waiters
@@ -304,16 +306,13 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 			locks[0] = l
 		}
 	}
-	hosts := newHostStates(s.Members)
 	var rows []Row
 	for _, shard := range set.Shards {
 		l := locks[shard.Shard]
-		state := unownedState(s.Status, set.Name)
 		owner := textCell("no owner")
 		since := ""
 		fence := ""
 		if shard.Node != "" {
-			state = cmp.Or(hosts.trouble(shard.Node), "alive")
 			owner = linkCell(KindMember, shard.Node)
 			fence = strconv.FormatUint(shard.Fence, 10)
 		}
@@ -335,8 +334,8 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 		if len(set.Shards) == 1 {
 			number = ""
 		}
-		rows = append(rows, Row{Key: number, State: state, Cells: []Cell{
-			textCell(number), owner, textCell(since), textCell(fence), textCell(holder), textCell(strings.Join(waiters, "; ")),
+		rows = append(rows, Row{Key: number, State: iconOf(shard.WorkState), Cells: []Cell{
+			textCell(number), owner, textCell(string(shard.WorkState)), textCell(since), textCell(fence), textCell(holder), textCell(strings.Join(waiters, "; ")),
 		}})
 	}
 	slices.SortStableFunc(rows, func(a, b Row) int { return cmp.Compare(stateOrder[a.State], stateOrder[b.State]) })
@@ -344,10 +343,10 @@ func (d *Detail) addShards(s Snapshot, set api.ShardSet) {
 	if len(set.Shards) == 1 {
 		title = "Leader"
 	}
-	d.addTable(title, newFilter(s.Query.Filter), []string{"Shard", "Owner", "For", "Fence", "Lock held by", "Waiting, in order"}, rows)
+	d.addTable(title, newFilter(s.Query.Filter), []string{"Shard", "Owner", "State", "For", "Fence", "Lock held by", "Waiting, in order"}, rows)
 }
 
-func (d *Detail) fillLock(s Snapshot) {
+func (d *Detail) fillLock(s Snapshot, b timelineBuilder) {
 	d.Command = sanitize(hint.Line("peer history %s", s.Query.Name))
 	d.JSON = apiPath("/v1/history", s.Query.Name) // a free lock has nothing but its history
 	if slices.ContainsFunc(s.Locks.Locks, func(l api.Lock) bool { return l.Name == s.Query.Name }) {
@@ -379,40 +378,61 @@ func (d *Detail) fillLock(s Snapshot) {
 		d.State = state
 		d.Summary += note
 	}
-	d.addRuns(s, s.History.Runs)
+	d.addRuns(b, s.History.Runs)
+	d.showStateOfWork(s, b)
+}
+
+// showStateOfWork puts the agent's verdict first on the page of a lock that belongs to a job or an election.
+func (d *Detail) showStateOfWork(s Snapshot, b timelineBuilder) {
+	name := s.Query.Name
+	job := slices.IndexFunc(s.Jobs, func(j api.Job) bool { return j.Name == name })
+	running := slices.IndexFunc(s.History.Runs, func(r api.Run) bool { return r.Name == name && r.Outcome == api.RunRunning })
+	switch u := s.Status.Expected.Unknown; {
+	case job >= 0:
+		d.addFact("its lock", d.Summary)
+		d.Noun = "job"
+		d.State = b.iconOfWork(name, s.Jobs[job].State)
+		d.Summary = b.jobNote(s.Jobs[job])
+	case u != nil && slices.Contains(u.Names, name):
+		d.State = "suspect"
+		d.Summary = describeUnknown(u, name)
+	case running >= 0:
+		if state, note := b.stateOfRun(s.History.Runs[running]); isProblem(state) && !isProblem(d.State) {
+			d.State = state
+			d.Summary += note
+		}
+	}
 }
 
 // addRuns adds a table of runs. On the page of a lock or a member it leaves out the column that
 // would only repeat the page's name.
-func (d *Detail) addRuns(s Snapshot, runs []api.Run) {
-	now := s.Status.AsOf
-	hosts := newHostStates(s.Members)
+func (d *Detail) addRuns(b timelineBuilder, runs []api.Run) {
 	var rows []Row
 	for _, r := range runs {
 		name := Cell{}
 		host := Cell{}
 		took := ""
-		if r.Name != s.Query.Name || s.Query.Kind == KindMember {
+		if r.Name != b.query.Name || b.query.Kind == KindMember {
 			name = linkCell(KindLock, r.Name)
 		}
-		if s.Query.Kind != KindMember {
+		if b.query.Kind != KindMember {
 			host = linkCell(KindMember, r.Node)
 		}
 		if r.Outcome == api.RunRunning {
-			took = formatDuration(now.Sub(r.Started))
+			took = formatDuration(b.now.Sub(r.Started))
 		} else if r.Ended != nil {
 			took = formatDuration(r.Ended.Sub(r.Started))
 		}
-		state, note := hosts.troubleOfRun(r)
+		state, note := b.stateOfRun(r)
 		rows = append(rows, Row{
-			Key: r.Name + " " + r.Node + " " + r.Started.Format(time.RFC3339Nano), State: cmp.Or(state, runState(r)),
+			Key: r.Name + " " + r.Node + " " + r.Started.Format(time.RFC3339Nano), State: state,
 			Cells: []Cell{
 				textCell(r.Started.UTC().Format("2 Jan 15:04:05")), name, host, textCell(took), textCell(describeOutcome(r) + note), textCell(endReason(r)),
 				textCell(strconv.FormatUint(r.Fence, 10)),
 			},
 		})
 	}
-	d.addTable("Runs", newFilter(s.Query.Filter), []string{"Started, UTC", "Lock", "Host", "For", "Outcome", "Reason", "Fence"}, rows)
+	d.addTable("Runs", newFilter(b.query.Filter), []string{"Started, UTC", "Lock", "Host", "For", "Outcome", "Reason", "Fence"}, rows)
 }
 
 // formatPairs returns the entries of m as KEY=VALUE, sorted and separated by spaces.

@@ -53,6 +53,8 @@ type Lane struct {
 	State string `json:"state"` // selects the icon: failed, suspect, alive (active) or left (inactive)
 	Note  string `json:"note"`
 	Bars  []Bar  `json:"bars"`
+
+	isInDoubt bool // its running work may have died
 }
 
 // These constants limit the size of the page. Links and the filter lead to the rest.
@@ -151,12 +153,22 @@ func (o ElectionIndex) ElectionOf(lock string) (name string, ok bool) {
 	return lock, false
 }
 
+// linkToWork returns the URL of the page of the job or election called name.
+func (o ElectionIndex) linkToWork(name string) string {
+	if o[name] > 0 {
+		return linkTo(KindElection, name)
+	}
+	return linkTo(KindLock, name)
+}
+
 // A timelineBuilder builds the timelines of the elections and jobs on one page.
 type timelineBuilder struct {
 	query    Query
 	now      time.Time
 	status   api.Status
-	expected api.StatusExpected
+	reported map[string]bool // the jobs and elections that have a problem, or had one when Redis was last read
+	recorded []api.ShardSet
+	holders  map[holder]api.WorkState
 	index    ElectionIndex
 	hosts    hostStates
 	terms    map[string][]api.Run // leadership terms, by election name
@@ -164,9 +176,15 @@ type timelineBuilder struct {
 }
 
 func newTimelineBuilder(s Snapshot) timelineBuilder {
-	b := timelineBuilder{query: s.Query, now: s.Status.AsOf, status: s.Status, expected: s.Status.Expected, terms: map[string][]api.Run{}, runs: map[string][]api.Run{}}
+	b := timelineBuilder{query: s.Query, now: s.Status.AsOf, status: s.Status, terms: map[string][]api.Run{}, runs: map[string][]api.Run{}}
 	b.index = allElections(s)
 	b.hosts = newHostStates(s.Members)
+	b.recorded = s.RecordedShards
+	b.holders = statesOfHolders(s)
+	b.reported = map[string]bool{}
+	for _, p := range slices.Concat(s.Status.Expected.Problems, cmp.Or(s.Status.Expected.Unknown, &api.Unknown{}).Problems) {
+		b.reported[p.Name] = true
+	}
 	if redisDown(s.Status) {
 		return b // the history is an old copy
 	}
@@ -190,64 +208,62 @@ func (b timelineBuilder) elections(doc api.Shards) TimelineList {
 			rows = append(rows, t)
 		}
 	}
-	for _, t := range b.unknownRows(b.expected.Unknown, KindElection) {
+	for _, t := range b.unknownRows(KindElection) {
 		if b.index[t.Key] > 0 {
 			add(t)
 		}
 	}
 	for name := range b.terms {
-		add(b.electionWithoutCandidates(name))
+		add(b.election(b.withoutCandidates(name)))
 	}
 	return b.list(rows, "election")
 }
 
-// electionWithoutCandidates returns the timeline of an election of which only the terms are known.
-func (b timelineBuilder) electionWithoutCandidates(name string) Timeline {
-	shards := 1
+// withoutCandidates returns the election called name, of which gossip knows nothing.
+func (b timelineBuilder) withoutCandidates(name string) api.ShardSet {
+	set := api.ShardSet{Name: name, State: api.WorkIdle, Shards: make([]api.Shard, 1)}
+	if i := slices.IndexFunc(b.recorded, func(other api.ShardSet) bool { return other.Name == name }); i >= 0 {
+		set = b.recorded[i]
+	}
 	for _, r := range b.terms[name] {
-		if _, shard := splitShardLock(r.Name); r.Name != name {
-			shards = max(shards, shard+1)
+		if _, shard := splitShardLock(r.Name); r.Name != name && shard >= len(set.Shards) {
+			set.Shards = slices.Concat(set.Shards, make([]api.Shard, shard+1-len(set.Shards)))
 		}
 	}
-	out := b.election(api.ShardSet{Name: name, Shards: make([]api.Shard, shards)})
-	if isForgotten(b.terms[name]) {
-		out.Note = "forgotten; " + out.Note
-	}
-	return b.withTroubleOfRuns(out, b.terms[name])
+	return set
 }
 
-// withTroubleOfRuns marks t as a problem if one of runs has not ended, and its host is failed or suspect.
-func (b timelineBuilder) withTroubleOfRuns(t Timeline, runs []api.Run) Timeline {
-	if state, note := b.hosts.troubleOfRuns(runs); state != "" {
-		t.State = worseState(t.State, state)
-		t.Note += note
-		t.Open = true
+// withStateOfTerm returns the lane l of a host, with the state of a term that runs there if that is worse.
+func (b timelineBuilder) withStateOfTerm(l Lane, term api.Run) Lane {
+	icon, note := b.stateOfRun(term)
+	if l.State == "held" || isProblem(icon) && !isProblem(l.State) {
+		l.State = icon
+		l.Note += note
 	}
-	return t
+	l.isInDoubt = l.isInDoubt || b.isInDoubt(term)
+	return l
 }
 
-// unknownRows returns a timeline without lanes for each name of u, which may be nil.
-func (b timelineBuilder) unknownRows(u *api.Unknown, kind Kind) (rows []Timeline) {
+// unknownRows returns a timeline without lanes for each name that cannot be read from Redis now.
+func (b timelineBuilder) unknownRows(kind Kind) (rows []Timeline) {
+	u := b.status.Expected.Unknown
 	if u == nil || b.query.Kind != Overview {
 		return nil
 	}
 	for _, name := range u.Names {
 		rows = append(rows, Timeline{
-			Key: name, Name: sanitize(name), Link: linkTo(kind, name), State: "suspect", Note: describe.Unknown(u),
+			Key: name, Name: sanitize(name), Link: linkTo(kind, name), State: "suspect", Note: describeUnknown(u, name),
 			Lanes: []Lane{}, Axis: []TextItem{}, Incidents: []Event{},
 		})
 	}
 	return rows
 }
 
-// problemOf returns what the status says is wrong with an election or job. The page judges none itself.
-func problemOf(expected api.StatusExpected, name string) api.RunProblem {
-	for _, p := range expected.Problems {
-		if p.Name == name {
-			return p.Problem
-		}
+func describeUnknown(u *api.Unknown, name string) string {
+	if p, found := lastKnownProblem(u, name); found {
+		return describe.Unknown(u) + "; last known state: " + sanitize(string(p.Problem))
 	}
-	return ""
+	return describe.Unknown(u)
 }
 
 // list filters, sorts and truncates rows and their lanes. noun, "election" or "job", is used in the
@@ -260,7 +276,7 @@ func (b timelineBuilder) list(rows []Timeline, noun string) TimelineList {
 	}
 	for _, t := range rows {
 		t.ID = rowID(Kind(noun), t.Key)
-		t.reported = problemOf(b.expected, t.Key) != ""
+		t.reported = b.reported[t.Key]
 		unmatchedWords := newFilter(b.query.Filter).wordsNotIn(t.Name, t.Note)
 		if t.State == "failed" { // the note may only give an exit status
 			unmatchedWords = unmatchedWords.wordsNotIn(t.State)
@@ -323,13 +339,12 @@ func (b timelineBuilder) election(set api.ShardSet) Timeline {
 		Key: set.Name, Name: sanitize(set.Name), Link: linkTo(KindElection, set.Name),
 		Axis: win.axis(), Incidents: win.incidents(terms, gaps, len(set.Shards) > 1),
 	}
-	out.State, out.Note = summarizeElection(set, b.status, b.hosts)
+	out.State, out.Note = b.summarizeElection(set)
 	lanes := map[string]Lane{}
 	for _, p := range terms {
 		lanes[p.Node] = hostLane(p.Node, "left", "no longer a candidate")
 		if p.Outcome == api.RunRunning { // its candidate may not be announced
-			state, note := b.hosts.troubleOfRun(p.Run)
-			lanes[p.Node] = hostLane(p.Node, cmp.Or(state, "alive"), "holds the lock"+note)
+			lanes[p.Node] = hostLane(p.Node, "held", "holds the lock")
 		}
 	}
 	for _, c := range set.Conflicts {
@@ -337,12 +352,16 @@ func (b timelineBuilder) election(set api.ShardSet) Timeline {
 		lanes[c.Node] = hostLane(c.Node, "suspect", "disagrees: wants "+plural(max(c.Shards, 1), "shard"))
 	}
 	for _, h := range set.Hosts {
-		h.State = cmp.Or(api.State(b.hosts.trouble(h.Node)), h.State) // Redis knows no states
 		lanes[h.Node] = candidateLane(h, len(set.Shards))
+	}
+	for _, p := range terms {
+		if p.Outcome == api.RunRunning {
+			lanes[p.Node] = b.withStateOfTerm(lanes[p.Node], p.Run)
+		}
 	}
 	out.Lanes = win.drawLanes(lanes, terms, len(set.Shards) > 1)
 	if len(gaps) > 0 || len(set.Unowned) > 0 {
-		out.Lanes = slices.Insert(out.Lanes, 0, unownedLane(set, unownedState(b.status, set.Name), win.gapBars(gaps)))
+		out.Lanes = slices.Insert(out.Lanes, 0, unownedLane(set, unownedState(set), win.gapBars(gaps)))
 	}
 	// The lanes show every problem of an election, also a standby that could not take over.
 	out.Open = isProblem(out.State) || slices.ContainsFunc(out.Lanes, func(l Lane) bool { return isProblem(l.State) })
@@ -350,37 +369,30 @@ func (b timelineBuilder) election(set api.ShardSet) Timeline {
 }
 
 // summarizeElection returns the state and the note of an election, for its row and for its own page.
-func summarizeElection(set api.ShardSet, st api.Status, hosts hostStates) (state, note string) {
-	hasProblem := problemOf(st.Expected, set.Name) != ""
-	suspension, isSuspended := suspensionOf(st.Suspensions, set.Name)
-	hostState, hostNote := hosts.troubleOfOwners(set)
-	state = cmp.Or(hostState, "alive")
-	note = electionNote(set) + hostNote
-	if len(set.Hosts) == 0 && len(ownersOf(set)) == 0 {
-		state = "left"
-		note = "no known candidates"
+func (b timelineBuilder) summarizeElection(set api.ShardSet) (state, note string) {
+	var facts []string
+	if describe.ToneOf(set.State) >= describe.ToneWarn {
+		facts = append(facts, sanitize(describe.WorkState(set.State)))
 	}
-	switch {
-	case isSuspended:
-		state = cmp.Or(hostState, "left")
-		if hasProblem {
-			state = worseState(state, "suspect")
-		}
-		return state, suspendedNote(suspension, st.AsOf) + "; " + note
-	case len(set.Unowned) > 0, hasProblem && state == "left":
-		return "failed", note
-	case hasProblem:
-		return "failed", note + "; its workers are not healthy"
+	if suspension, isSuspended := suspensionOf(b.status.Suspensions, set.Name); isSuspended {
+		facts = append(facts, suspendedNote(suspension, b.now))
 	}
-	return state, note
+	if isForgotten(b.terms[set.Name]) && len(set.Hosts) == 0 {
+		facts = append(facts, "forgotten")
+	}
+	facts = append(facts, electionNote(set))
+	if i := slices.IndexFunc(set.Shards, func(s api.Shard) bool { return s.Unconfirmed != "" }); i >= 0 {
+		facts = append(facts, sanitize(set.Shards[i].Unconfirmed))
+	}
+	return b.iconOfWork(set.Name, set.State), strings.Join(facts, "; ")
 }
 
-// unownedState returns the state of a shard without an owner in the election called name.
-func unownedState(st api.Status, name string) string {
-	if _, isSuspended := suspensionOf(st.Suspensions, name); isSuspended {
+// unownedState returns the icon of the shards of set that have no owner.
+func unownedState(set api.ShardSet) string {
+	if len(set.Unowned) == 0 {
 		return "left"
 	}
-	return "failed"
+	return iconOf(set.Shards[set.Unowned[0]].WorkState)
 }
 
 // isProblem reports whether the state of a timeline or a lane needs attention.
@@ -422,6 +434,8 @@ func withCurrentTerms(terms []api.Run, set api.ShardSet) []api.Run {
 // electionNote returns a one-line summary of an election, such as "a leads, 3 candidates".
 func electionNote(set api.ShardSet) string {
 	switch {
+	case len(set.Hosts) == 0 && !slices.ContainsFunc(set.Shards, func(s api.Shard) bool { return s.Node != "" }):
+		return "no known candidates"
 	case len(set.Shards) > 1 && len(set.Unowned) > 0:
 		return fmt.Sprintf("%d of %d shards without an owner", len(set.Unowned), len(set.Shards))
 	case len(set.Shards) != 1:
@@ -510,6 +524,8 @@ func shardList(shards []int) string {
 // runState returns the state, which selects an icon, for the outcome of r.
 func runState(r api.Run) string {
 	switch {
+	case r.Maintenance:
+		return "left"
 	case runFailed(r):
 		return "failed"
 	case r.ForcedStop == api.ForcedKill:
@@ -547,7 +563,7 @@ func (w window) drawLanes(lanes map[string]Lane, runs []period, sharded bool) []
 			l.Bars = w.runBars(byHost[node])
 		}
 		for i, bar := range l.Bars {
-			if bar.Kind == "running" && l.State == "failed" { // its host has failed, so it may have ended
+			if bar.Kind == "running" && l.isInDoubt {
 				l.Bars[i].Kind = "unknown"
 			}
 		}
@@ -581,7 +597,11 @@ func (w window) incidents(runs, gaps []period, sharded bool) []Event {
 	}
 	for _, p := range runs {
 		if runFailed(p.Run) || p.Outcome == api.RunYielded || p.ForcedStop == api.ForcedKill {
-			add(p, p.end, runState(p.Run), sanitize(p.Node)+" "+describeEnd(p.Run))
+			at := p.end
+			if p.Outcome == api.RunVanished && at.Equal(w.now) { // no later term bounds its end
+				at = p.Started
+			}
+			add(p, at, runState(p.Run), sanitize(p.Node)+" "+describeEnd(p.Run))
 		}
 	}
 	for _, g := range gaps {

@@ -1,6 +1,7 @@
 package web_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -32,8 +33,11 @@ func forced(r api.Run, how api.ForcedStop) api.Run {
 }
 
 func owner(shard int, r api.Run) api.Shard {
-	return api.Shard{Shard: shard, Node: r.Node, Fence: r.Fence, Since: &r.Started}
+	return api.Shard{Shard: shard, Node: r.Node, Fence: r.Fence, Since: &r.Started, WorkState: api.WorkRunning}
 }
+
+// unowned returns a shard without an owner.
+func unowned(shard int) api.Shard { return api.Shard{Shard: shard, WorkState: api.WorkUnowned} }
 
 func candidate(node string, owned int) api.ShardHost {
 	return api.ShardHost{Node: node, State: api.StateAlive, Owned: owned}
@@ -110,12 +114,13 @@ by 11:45:00 a vanished: it never reported an end (shard 0)
 		{
 			"shards that nobody can run",
 			api.ShardSet{
-				Name: "mail", Shards: []api.Shard{{}, {Shard: 1}, owner(2, runBetween("mail/2", "a", 60, 0, api.RunRunning, 0, ""))}, Unowned: []int{0, 1},
+				Name: "mail", State: api.WorkUnowned,
+				Shards: []api.Shard{unowned(0), unowned(1), owner(2, runBetween("mail/2", "a", 60, 0, api.RunRunning, 0, ""))}, Unowned: []int{0, 1},
 				Hosts:     []api.ShardHost{{Node: "a", State: api.StateAlive, Owned: 1, Ineligible: "failing", Reason: "exit 3"}},
 				Conflicts: []api.ShardConflict{{Node: "c", Shards: 4}},
 			},
 			[]api.Run{runBetween("mail/0", "a", 60, 30, api.RunExited, 3, ""), runBetween("mail/1", "a", 60, 30, api.RunExited, 3, "")},
-			`failed mail: 2 of 3 shards without an owner; from 1 h ago
+			`failed mail: unowned; 2 of 3 shards without an owner; from 1 h ago
 failed no owner (now: shards 0–1) gap:50+50
 suspect a (owns 1, not eligible: exit 3) run:0+50 running:50+50 cross:49+0
 suspect c (disagrees: wants 4 shards)
@@ -140,7 +145,7 @@ alive b (exit 0, 15 min ago) run:50+25
 			"a command under a plain lock has failed",
 			api.ShardSet{},
 			[]api.Run{runBetween("backup", "b", 30, 29, api.RunExited, 2, ""), runBetween("backup", "a", 60, 54, api.RunExited, 0, "")},
-			`failed backup: exit 2, 29 min ago; from 1 h ago
+			`left backup: exit 2, 29 min ago; not a watched job; from 1 h ago
 alive a (exit 0, 54 min ago) run:0+10
 failed b (exit 2, 29 min ago) failed:50+1 cross:51+0
 11:31:00 b exit 2
@@ -150,7 +155,7 @@ failed b (exit 2, 29 min ago) failed:50+1 cross:51+0
 			"a run whose end is unknown",
 			api.ShardSet{},
 			[]api.Run{runBetween("backup", "a", 60, 0, api.RunVanished, 0, "")},
-			`failed backup: began 1 h ago and vanished; from 1 h ago
+			`left backup: began 1 h ago and vanished; not a watched job; from 1 h ago
 failed a (began 1 h ago and vanished) unknown:0+0 cross:0+0
 after 11:00:00 a vanished: it never reported an end
 `,
@@ -167,7 +172,7 @@ alive c (leads) run:0+25 running:75+25
 			"a nightly job that is left out",
 			api.ShardSet{},
 			nightly,
-			`suspect nightly: overdue; exit 0 on a, 1 d 23 h ago; last success 1 d 23 h ago; from 8 d ago
+			`failed nightly: overdue; exit 0 on a, 1 d 23 h ago; last success 1 d 23 h ago; from 8 d ago
 suspect no run (overdue) gap:75+24
 alive a (exit 0, 1 d 23 h ago) run:12+0 run:25+0 run:37+0 run:62+0 run:75+0
 `,
@@ -175,8 +180,9 @@ alive a (exit 0, 1 d 23 h ago) run:12+0 run:25+0 run:37+0 run:62+0 run:75+0
 	} {
 		var jobs []api.Job
 		if last := tt.runs[len(tt.runs)-1]; last.Name == "nightly" {
-			jobs = []api.Job{{Name: "nightly", Problem: api.RunOverdue, LastRun: &last, LastSuccess: last.Ended}}
+			jobs = []api.Job{{Name: "nightly", State: api.WorkOverdue, Problem: api.RunOverdue, LastRun: &last, LastSuccess: last.Ended}}
 		}
+		tt.set.State = cmp.Or(tt.set.State, api.WorkRunning)
 		v := web.NewView(web.Snapshot{
 			Status:  api.Status{AsOf: asOf},
 			Jobs:    jobs,
@@ -195,7 +201,7 @@ alive a (exit 0, 1 d 23 h ago) run:12+0 run:25+0 run:37+0 run:62+0 run:75+0
 // also one unrelated lock.
 func crowdedSnapshot() web.Snapshot {
 	s := largeSnapshot(1000)
-	mail := api.ShardSet{Name: "mail"}
+	mail := api.ShardSet{Name: "mail", State: api.WorkRunning}
 	service := api.ServiceGroup{Name: "web"}
 	s.Locks.Locks = []api.Lock{{Name: "nightly", Holder: &api.LockHolder{Node: s.Members.Members[7].Name}}}
 	s.History.Runs = nil
@@ -282,7 +288,7 @@ func TestDetailPagesDescribeTheSelectedItem(t *testing.T) {
 			critical("b", nil),
 			critical("a", &api.LocalService{Check: &api.CheckStatus{Kind: api.CheckTCP, Target: "10.0.0.1:80", Output: "refused"}}),
 		}}}},
-		Shards: api.Shards{Elections: []api.ShardSet{{Name: "cron", Shards: []api.Shard{owner(0, term)}, Hosts: []api.ShardHost{candidate("a", 1)}}}},
+		Shards: api.Shards{Elections: []api.ShardSet{{Name: "cron", State: api.WorkRunning, Shards: []api.Shard{owner(0, term)}, Hosts: []api.ShardHost{candidate("a", 1)}}}},
 		Locks: api.Locks{Locks: []api.Lock{
 			{Name: "cron", Holder: &api.LockHolder{Node: "a", PID: 7, Command: "crond"}, Waiters: []api.LockWaiter{{Node: "b"}}},
 			{Name: "deploy", Holder: &api.LockHolder{Node: "b"}},
@@ -300,7 +306,7 @@ Runs: 24 Nov 11:45:00 | cron | 15 min | running | 9985`},
 Instances: a | 10.0.0.1:80 | critical | tcp check 10.0.0.1:80: refused | 1
 Instances: b | 10.0.0.1:80 | critical | to see why, open the status page on b or run this there: peer services --local web | 1`},
 		{web.KindElection, "cron", `a leads, 1 candidate; 1 timelines, 0 locks; peer shards cron
-Leader: a | 15 min | 9985 | a: crond, pid 7 | b
+Leader: a | running | 15 min | 9985 | a: crond, pid 7 | b
 Runs: 24 Nov 11:45:00 | a | 15 min | running | 9985`},
 		{web.KindLock, "deploy", `held by b; 1 timelines, 1 locks; peer history deploy
 Runs: 24 Nov 11:30:00 | b | 1 min | lost its lock | released by force | 9970`},
@@ -330,17 +336,18 @@ Runs: 24 Nov 11:30:00 | b | 1 min | lost its lock | released by force | 9970`},
 }
 
 func TestTimelinesWithProblemsOrMatchingHostsStartExpanded(t *testing.T) {
-	election := func(name string, standby api.ShardHost, unowned ...int) api.ShardSet {
+	election := func(name string, standby api.ShardHost, state api.WorkState) api.ShardSet {
 		term := runBetween(name, "host-a", 15, 0, api.RunRunning, 0, "")
-		return api.ShardSet{Name: name, Shards: []api.Shard{owner(0, term)}, Hosts: []api.ShardHost{candidate("host-a", 1), standby}, Unowned: unowned}
+		return api.ShardSet{Name: name, State: state, Shards: []api.Shard{owner(0, term)}, Hosts: []api.ShardHost{candidate("host-a", 1), standby}}
 	}
 	s := web.Snapshot{
 		Status: api.Status{AsOf: asOf},
 		Shards: api.Shards{Elections: []api.ShardSet{
-			election("healthy", candidate("host-b", 0)),
-			election("leaderless", candidate("host-b", 0), 0),
-			election("no-standby", api.ShardHost{Node: "host-b", State: api.StateAlive, Ineligible: api.IneligibleFailing}),
+			election("healthy", candidate("host-b", 0), api.WorkRunning),
+			election("leaderless", candidate("host-b", 0), api.WorkUnowned),
+			election("no-standby", api.ShardHost{Node: "host-b", State: api.StateAlive, Ineligible: api.IneligibleFailing}, api.WorkRunning),
 		}},
+		Jobs: []api.Job{{Name: "failing", State: api.WorkFailed}},
 		History: api.History{Runs: []api.Run{
 			runBetween("failing", "host-a", 30, 29, api.RunExited, 1, ""),
 			runBetween("recovered", "host-a", 30, 29, api.RunExited, 1, ""),
@@ -410,23 +417,23 @@ func TestJSONLinkOfAnIdleJobLeadsToItsHistory(t *testing.T) {
 
 func TestTermsOfAnElectionAreNeverShownAsAJob(t *testing.T) {
 	term := runBetween("mail/1", "a", 10, 0, api.RunRunning, 0, "")
-	running := api.ShardSet{Name: "mail", Shards: []api.Shard{owner(0, term), owner(1, term)}, Hosts: []api.ShardHost{candidate("a", 2)}}
-	stopped := api.StatusExpected{Problems: []api.ExpectedName{{Name: "mail", Problem: api.RunNoCandidates}}}
+	running := api.ShardSet{Name: "mail", State: api.WorkRunning, Shards: []api.Shard{owner(0, term), owner(1, term)}, Hosts: []api.ShardHost{candidate("a", 2)}}
+	stopped := []api.ShardSet{{Name: "mail", State: api.WorkNoCandidates}}
 	for _, tt := range []struct {
 		name     string
 		query    web.Query
 		sets     []api.ShardSet
-		expected api.StatusExpected
+		recorded []api.ShardSet
 		want     string
 	}{
 		{name: "no candidates for a moment", want: "left: no known candidates"},
-		{name: "no candidates for long", expected: stopped, want: "failed: no known candidates"},
+		{name: "no candidates for long", recorded: stopped, want: "failed: no_candidates; no known candidates"},
 		{name: "the election's page", query: web.Query{Kind: web.KindElection, Name: "mail"}, want: "left: no known candidates"},
 		{name: "a member's page", query: web.Query{Kind: web.KindMember, Name: "a"}, want: "left: no known candidates"},
 		{name: "a shard's lock page", query: web.Query{Kind: web.KindLock, Name: "mail/1"}, sets: []api.ShardSet{running}, want: "alive: 2 shards, 1 candidate"},
 	} {
 		v := web.NewView(web.Snapshot{
-			Query: tt.query, Status: api.Status{AsOf: asOf, Expected: tt.expected}, Shards: api.Shards{Elections: tt.sets},
+			Query: tt.query, Status: api.Status{AsOf: asOf}, RecordedShards: tt.recorded, Shards: api.Shards{Elections: tt.sets},
 			History: api.History{Runs: []api.Run{term}}, RecordedElections: web.ElectionIndex{"mail": api.MaxShards},
 		})
 		if len(v.Jobs.Rows) != 0 || len(v.Elections.Rows) != 1 {
@@ -449,7 +456,7 @@ func TestForgottenWorkIsGreyAndKeepsItsSection(t *testing.T) {
 		failure("again", 5, ""), failure("again", 10, "leader"), failure("export", 10, "periodic"),
 		failure("cron", 10, "leader"), failure("cron", 20, ""), failure("mail/0", 10, "shard"), failure("mail/1", 10, "shard"),
 	}}})
-	if got, want := statesOf(v.Jobs), []string{"failed again", "left export"}; !slices.Equal(got, want) {
+	if got, want := statesOf(v.Jobs), []string{"left again", "left export"}; !slices.Equal(got, want) {
 		t.Errorf("jobs = %q, want %q", got, want)
 	}
 	if got, want := statesOf(v.Elections), []string{"left cron", "left mail"}; !slices.Equal(got, want) {

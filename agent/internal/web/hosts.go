@@ -3,7 +3,7 @@ package web
 import "github.com/peerhq/peer/agent/api"
 
 // hostStates has the state of each member by name. Redis keeps showing a holder until its lock
-// expires, so only these states tell that its host is gone.
+// expires, and the agent judges no plain locks, so only these states tell that the host of one is gone.
 type hostStates map[string]api.State
 
 func newHostStates(members api.Members) hostStates {
@@ -25,31 +25,7 @@ func (h hostStates) trouble(node string) string {
 	return ""
 }
 
-// troubleOfRun returns the trouble of the host of a run that has not ended, and a suffix for its note.
-func (h hostStates) troubleOfRun(r api.Run) (state, note string) {
-	if r.Outcome != api.RunRunning {
-		return "", ""
-	}
-	return h.describeTrouble(r.Node)
-}
-
-// troubleOfRuns is like troubleOfRun, for the one of runs whose host is in the worst state.
-func (h hostStates) troubleOfRuns(runs []api.Run) (state, note string) {
-	var nodes []string
-	for _, r := range runs {
-		if r.Outcome == api.RunRunning {
-			nodes = append(nodes, r.Node)
-		}
-	}
-	return h.worstTrouble(nodes)
-}
-
-// troubleOfOwners is like troubleOfRun, for the owner in set whose host is in the worst state.
-func (h hostStates) troubleOfOwners(set api.ShardSet) (state, note string) {
-	return h.worstTrouble(ownersOf(set))
-}
-
-// worstTrouble is like troubleOfRun, for the one of nodes that is in the worst state.
+// worstTrouble returns the trouble of the one of nodes that is in the worst state, and a suffix for a note.
 func (h hostStates) worstTrouble(nodes []string) (state, note string) {
 	for _, node := range nodes {
 		if h.trouble(node) != "" && state != "failed" {
@@ -57,22 +33,6 @@ func (h hostStates) worstTrouble(nodes []string) (state, note string) {
 		}
 	}
 	return state, note
-}
-
-// ownersOf returns the hosts that own something in set, possibly more than once. Shards names only one of
-// several concurrent leaders, and Hosts does not count a leader that only Redis shows.
-func ownersOf(set api.ShardSet) (nodes []string) {
-	for _, shard := range set.Shards {
-		if shard.Node != "" {
-			nodes = append(nodes, shard.Node)
-		}
-	}
-	for _, host := range set.Hosts {
-		if host.Owned > 0 {
-			nodes = append(nodes, host.Node)
-		}
-	}
-	return nodes
 }
 
 func (h hostStates) describeTrouble(node string) (state, note string) {

@@ -1,7 +1,6 @@
 package web
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -18,15 +17,15 @@ func (b timelineBuilder) jobs(watched []api.Job) TimelineList {
 		rows = append(rows, b.watchedJob(job))
 		listed[job.Name] = true
 	}
+	for _, t := range b.unknownRows(KindLock) {
+		if !listed[t.Key] && b.index[t.Key] == 0 {
+			rows = append(rows, t)
+			listed[t.Key] = true
+		}
+	}
 	for name := range b.runs {
 		if !listed[name] {
 			rows = append(rows, b.plainLock(name))
-			listed[name] = true
-		}
-	}
-	for _, t := range b.unknownRows(b.expected.Unknown, KindLock) {
-		if !listed[t.Key] && b.index[t.Key] == 0 {
-			rows = append(rows, t)
 		}
 	}
 	return b.list(rows, "job")
@@ -35,12 +34,12 @@ func (b timelineBuilder) jobs(watched []api.Job) TimelineList {
 // watchedJob returns the timeline of a job that `peer jobs` lists. The history supplies only its lanes.
 func (b timelineBuilder) watchedJob(job api.Job) Timeline {
 	out, win := b.drawRuns(job.Name)
-	out.State = b.jobState(job)
+	out.State = b.iconOfWork(job.Name, job.State)
 	out.Note = b.jobNote(job)
 	if job.LastRun != nil {
 		last := toPeriods([]api.Run{*job.LastRun}, false, b.now)[0]
 		out.troubleAt = last.end
-		if job.Problem == api.RunOverdue && job.Running == nil {
+		if job.State == api.WorkOverdue && job.Running == nil {
 			gap := period{api.Run{Name: job.Name, Started: last.end, Reason: "no run for " + formatDuration(b.now.Sub(last.end))}, b.now}
 			out.Lanes = slices.Insert(out.Lanes, 0, Lane{Key: "gaps", Name: "no run", State: "suspect", Note: "overdue", Bars: win.gapBars([]period{gap})})
 		}
@@ -48,34 +47,26 @@ func (b timelineBuilder) watchedJob(job api.Job) Timeline {
 	return b.finishJob(out)
 }
 
-// jobState returns the state, which selects an icon, for what the agent says about job.
-func (b timelineBuilder) jobState(job api.Job) string {
-	hasProblem := job.Problem != "" || problemOf(b.expected, job.Name) == api.RunSuspended
-	isExcused := job.Running == nil && job.LastRun != nil && !runSucceeded(*job.LastRun) // as with --expect never
-	switch {
-	case job.Problem == api.RunFailed && job.Suspension == nil:
-		return "failed"
-	case hasProblem:
-		return "suspect"
-	case job.Suspension != nil, isExcused:
-		return "left"
-	}
-	return "alive"
-}
-
 // jobNote returns the columns of `peer jobs` in one line, the most urgent first.
 func (b timelineBuilder) jobNote(job api.Job) string {
 	var facts []string
-	if job.Problem != "" {
-		facts = append(facts, sanitize(string(job.Problem)))
+	if describe.ToneOf(job.State) >= describe.ToneWarn {
+		facts = append(facts, sanitize(describe.WorkState(job.State)))
+	}
+	if attempt := describe.Attempt(job); attempt != "" {
+		facts = append(facts, attempt)
 	}
 	if job.Suspension != nil {
 		facts = append(facts, suspendedNote(*job.Suspension, b.now))
 	}
-	for _, r := range []*api.Run{job.Running, job.LastRun} {
-		if r != nil {
-			facts = append(facts, describe.WithForcedStop(b.describeRun(*r, " on "+sanitize(r.Node)), r.ForcedStop))
-		}
+	switch r := job.Running; {
+	case r != nil && job.Unconfirmed != "":
+		facts = append(facts, "began on "+sanitize(r.Node)+" "+formatAgo(b.now, r.Started)+", but "+sanitize(job.Unconfirmed))
+	case r != nil:
+		facts = append(facts, b.describeRun(*r, " on "+sanitize(r.Node)))
+	}
+	if r := job.LastRun; r != nil {
+		facts = append(facts, describe.WithForcedStop(b.describeRun(*r, " on "+sanitize(r.Node)), r.ForcedStop))
 	}
 	success := "no success is known"
 	if job.LastSuccess != nil {
@@ -85,7 +76,7 @@ func (b timelineBuilder) jobNote(job api.Job) string {
 	if job.Schedule != "" {
 		facts = append(facts, "schedule "+sanitize(job.Schedule))
 	}
-	if job.NextDue != nil {
+	if job.NextDue != nil && !job.Retrying { // a retry comes before that time
 		facts = append(facts, describe.Due(*job.NextDue, sanitize(job.TimeZone), b.now))
 	}
 	return strings.Join(facts, "; ")
@@ -96,18 +87,17 @@ func (b timelineBuilder) plainLock(name string) Timeline {
 	runs := toPeriods(b.runs[name], false, b.now)
 	last := runs[len(runs)-1]
 	out, _ := b.drawRuns(name)
-	out.State = "alive"
-	out.Note = describe.WithForcedStop(b.describeRun(last.Run, ""), last.ForcedStop)
+	state, note := b.stateOfRun(last.Run)
+	out.State = state
+	out.Note = describe.WithForcedStop(b.describeRun(last.Run, ""), last.ForcedStop) + note
 	out.troubleAt = last.end
 	switch {
 	case last.ForgottenAs != "":
 		out.State = "left"
 		out.Note = "forgotten; " + out.Note
-	case runFailed(last.Run) && last.ExpectMS < 0:
+	case runFailed(last.Run): // only whoever ran it knows whether that is a problem
 		out.State = "left"
-		out.Note += "; not watched (--expect never)"
-	case runFailed(last.Run):
-		out.State = "failed"
+		out.Note += "; not a watched job"
 	}
 	return b.finishJob(out)
 }
@@ -119,8 +109,13 @@ func (b timelineBuilder) drawRuns(name string) (Timeline, window) {
 	runs = win.visible(runs)
 	lanes := map[string]Lane{}
 	for _, p := range runs {
-		state, note := b.hosts.troubleOfRun(p.Run)
-		lanes[p.Node] = hostLane(p.Node, cmp.Or(state, runState(p.Run)), b.describeRun(p.Run, "")+note)
+		if _, hasLane := lanes[p.Node]; hasLane && p.Maintenance && p.Outcome != api.RunRunning {
+			continue // it must not hide how the job's own run has ended
+		}
+		state, note := b.stateOfRun(p.Run)
+		lane := hostLane(p.Node, state, b.describeRun(p.Run, "")+note)
+		lane.isInDoubt = b.isInDoubt(p.Run)
+		lanes[p.Node] = lane
 	}
 	return Timeline{
 		Key: name, Name: sanitize(name), Link: linkTo(KindLock, name),
@@ -128,9 +123,8 @@ func (b timelineBuilder) drawRuns(name string) (Timeline, window) {
 	}, win
 }
 
-// finishJob adds the trouble of the hosts on which t runs, and opens t if it has a problem.
+// finishJob opens t if it has a problem.
 func (b timelineBuilder) finishJob(t Timeline) Timeline {
-	t = b.withTroubleOfRuns(t, b.runs[t.Key])
 	t.Open = isProblem(t.State) // a lane may show a failure from before the last success
 	if !t.Open {
 		t.troubleAt = time.Time{}
@@ -142,7 +136,7 @@ func (b timelineBuilder) finishJob(t Timeline) Timeline {
 func (b timelineBuilder) describeRun(r api.Run, where string) string {
 	switch {
 	case r.Outcome == api.RunRunning:
-		return "running" + where + " for " + formatDuration(b.now.Sub(r.Started))
+		return describeOutcome(r) + where + " for " + formatDuration(b.now.Sub(r.Started))
 	case r.Ended == nil:
 		return "began" + where + " " + formatAgo(b.now, r.Started) + " and " + describeOutcome(r)
 	}

@@ -17,19 +17,22 @@ func TestRowOfAJobHasTheFactsOfTheJobList(t *testing.T) {
 	suspension := &api.Suspension{Name: "sync", Reason: "new disks", By: "root on a"}
 	for want, job := range map[string]api.Job{
 		"alive: exit 0 on a, 2 h ago; last success 2 h ago; schedule 0 * * * *; next run is due Tue 2026-11-24 13:00 (UTC)": {
-			Schedule: "0 * * * *", TimeZone: "UTC", LastRun: success, LastSuccess: success.Ended, NextDue: new(asOf.Add(time.Hour)),
+			State: api.WorkOK, Schedule: "0 * * * *", TimeZone: "UTC", LastRun: success, LastSuccess: success.Ended, NextDue: new(asOf.Add(time.Hour)),
 		},
 		"failed: failed; running on b for 5 min; exit 3 on a, 10 min ago; last success 2 h ago": {
-			Problem: api.RunFailed, Running: running, LastRun: failure, LastSuccess: success.Ended,
+			State: api.WorkFailed, Running: running, LastRun: failure, LastSuccess: success.Ended,
 		},
 		"failed: failed; began on a 20 min ago and vanished; no success is known": {
-			Problem: api.RunFailed, LastRun: new(runBetween("sync", "a", 20, 0, api.RunVanished, 0, "")),
+			State: api.WorkFailed, LastRun: new(runBetween("sync", "a", 20, 0, api.RunVanished, 0, "")),
 		},
-		"left: exit 3 on a, 10 min ago; no success is known; schedule never":               {Schedule: "never", LastRun: failure},
-		"suspect: unwatched; no success is known":                                          {Problem: api.RunUnwatched},
-		"left: suspended: new disks (root on a, until it is resumed); no success is known": {Suspension: suspension},
-		"suspect: failed; suspended: new disks (root on a, until it is resumed); exit 3 on a, 10 min ago; no success is known": {
-			Problem: api.RunFailed, Suspension: suspension, LastRun: failure,
+		"suspect: unconfirmed; began on b 5 min ago, but it is silent; no success is known": {
+			State: api.WorkUnconfirmed, Running: running, Unconfirmed: "it is silent",
+		},
+		"left: exit 3 on a, 10 min ago; no success is known; schedule never":               {State: api.WorkIdle, Schedule: "never", LastRun: failure},
+		"suspect: unwatched; no success is known":                                          {State: api.WorkUnwatched},
+		"left: suspended: new disks (root on a, until it is resumed); no success is known": {State: api.WorkSuspended, Suspension: suspension},
+		"failed: failed; suspended: new disks (root on a, until it is resumed); exit 3 on a, 10 min ago; no success is known": {
+			State: api.WorkFailed, Suspension: suspension, LastRun: failure,
 		},
 	} {
 		job.Name = "sync"
@@ -57,8 +60,10 @@ func TestSuspendedElectionIsNotRed(t *testing.T) {
 		Suspensions: []api.Suspension{{Name: "cron"}, {Name: "old"}},
 		Expected:    api.StatusExpected{Problems: []api.ExpectedName{{Name: "old", Problem: api.RunSuspended}}},
 	}}
-	for _, name := range []string{"cron", "old", "stalled"} {
-		s.Shards.Elections = append(s.Shards.Elections, api.ShardSet{Name: name, Shards: []api.Shard{{}}, Unowned: []int{0}, Hosts: []api.ShardHost{candidate("a", 0)}})
+	for name, state := range map[string]api.WorkState{"cron": api.WorkSuspended, "old": api.WorkSuspended, "stalled": api.WorkStalled} {
+		s.Shards.Elections = append(s.Shards.Elections, api.ShardSet{
+			Name: name, State: state, Shards: []api.Shard{{WorkState: state}}, Unowned: []int{0}, Hosts: []api.ShardHost{candidate("a", 0)},
+		})
 	}
 	v := web.NewView(s)
 	if got, want := statesOf(v.Elections), []string{"suspect old", "failed stalled", "left cron"}; !slices.Equal(got, want) {

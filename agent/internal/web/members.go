@@ -84,7 +84,7 @@ type Tag struct {
 }
 
 // stateOrder gives the sort order of states: problems first, members that have left last.
-var stateOrder = map[string]int{"failed": 0, "suspect": 1, "alive": 2, "left": 3}
+var stateOrder = map[string]int{"failed": 0, "suspect": 1, "alive": 2, "held": 2, "left": 3}
 
 // membersTable returns the members that match q's filter, in q's sort order, up to maxRows.
 func membersTable(ms api.Members, st api.Status, q Query) Members {

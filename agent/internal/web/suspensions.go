@@ -19,11 +19,7 @@ type Suspension struct {
 func suspensionRows(st api.Status, elections ElectionIndex, f filter) []Suspension {
 	out := []Suspension{}
 	for _, s := range st.Suspensions {
-		kind := KindLock
-		if elections[s.Name] > 0 {
-			kind = KindElection
-		}
-		row := Suspension{Key: s.Name, Name: sanitize(s.Name), Link: linkTo(kind, s.Name), Text: sanitize(describe.Suspension(s, st.AsOf.UTC()))}
+		row := Suspension{Key: s.Name, Name: sanitize(s.Name), Link: elections.linkToWork(s.Name), Text: sanitize(describe.Suspension(s, st.AsOf.UTC()))}
 		if f.matches(row.Name, row.Text, "suspended") {
 			out = append(out, row)
 		}

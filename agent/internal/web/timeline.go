@@ -81,13 +81,17 @@ func withoutRetainedSuccess(runs []period) []period {
 
 // describeOutcome describes how r ended, in a word or two.
 func describeOutcome(r api.Run) string {
+	outcome := sanitize(string(r.Outcome))
 	switch {
 	case r.Outcome == api.RunLost:
-		return "lost its lock"
+		outcome = "lost its lock"
 	case r.Outcome == api.RunExited && r.ExitCode != nil:
-		return "exit " + strconv.Itoa(*r.ExitCode)
+		outcome = "exit " + strconv.Itoa(*r.ExitCode)
 	}
-	return sanitize(string(r.Outcome))
+	if r.Maintenance {
+		return outcome + " (maintenance)"
+	}
+	return outcome
 }
 
 // endReason returns why r ended, or "".

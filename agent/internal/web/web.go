@@ -25,6 +25,8 @@ import (
 	"io/fs"
 	"path"
 	"strings"
+
+	"github.com/peerhq/peer/agent/api"
 )
 
 // AssetPrefix is the path of the page's assets.
@@ -98,6 +100,14 @@ func relative(link string) string {
 // Render writes v as HTML.
 func (p *Pages) Render(w io.Writer, v View) error {
 	if err := p.page.Execute(w, v); err != nil {
+		return fmt.Errorf("render page: %w", err)
+	}
+	return nil
+}
+
+// RenderRefusal writes a page that says what is wrong with a link.
+func (p *Pages) RenderRefusal(w io.Writer, problem *api.Problem) error {
+	if err := p.page.ExecuteTemplate(w, "refusal", problem); err != nil {
 		return fmt.Errorf("render page: %w", err)
 	}
 	return nil

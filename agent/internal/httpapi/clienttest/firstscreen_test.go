@@ -23,8 +23,8 @@ const (
 const openTimelines = `[...document.querySelectorAll("li.work")].filter((w) => w.querySelector(".lanes").checkVisibility()).map((w) => w.dataset.key).join()`
 
 var twoOutages = api.Verdict{Problems: []api.StatusProblem{
-	{Kind: api.SubjectMember, Subject: "host-5", Text: "host-5 has failed", Outage: true},
 	{Kind: api.SubjectElection, Subject: "leader-1", Text: "leader-1 has no leader", Outage: true},
+	{Kind: api.SubjectMember, Subject: "host-5", Text: "host-5 has failed", Outage: true},
 }}
 
 func TestStatusPageShowsKeyFactsWithoutScrolling(t *testing.T) {
@@ -36,7 +36,7 @@ func TestStatusPageShowsKeyFactsWithoutScrolling(t *testing.T) {
 		troubled := smallCluster()
 		troubled.setState("host-5", "failed")
 		troubled.status.Verdict = twoOutages
-		troubled.shards.Elections[0].Unowned = []int{0}
+		troubled.shards.Elections[0].State = api.WorkStalled
 		for _, tt := range []struct {
 			agent         *fakeAgent
 			verdict, host string
@@ -115,22 +115,22 @@ func TestStatusPageShowsKeyFactsWithoutScrolling(t *testing.T) {
 				t.Errorf("%s: expanded timelines = %q, want %q", when, got, want)
 			}
 		}
-		setUnowned := func(shards ...int) {
+		setState := func(state api.WorkState) {
 			a.change(func(a *fakeAgent) {
 				a.shards.Elections = slices.Clone(a.shards.Elections)
 				for i := range 3 {
-					a.shards.Elections[i].Unowned = shards
+					a.shards.Elections[i].State = state
 				}
 			})
 		}
 		run(t, ctx, chromedp.Navigate(url))
 		toggle("leader-2")
 		expectOpen("after a click", "leader-2")
-		setUnowned(0)
+		setState(api.WorkUnowned)
 		expectOpen("without leaders", "leader-1,leader-2,leader-3")
 		toggle("leader-3")
 		expectOpen("after a click on an unhealthy one", "leader-1,leader-2")
-		setUnowned()
+		setState(api.WorkRunning)
 		expectOpen("with leaders again", "leader-2")
 		run(t, ctx, chromedp.Click(chromedp.CSS(`#elections .spans > [data-key="1 d"] a`)))
 		waitFor(t, ctx, "a day", `document.querySelector("#elections .axis li")?.textContent === "1 d ago"`)
@@ -172,7 +172,8 @@ func smallCluster() *fakeAgent {
 	for i := range 20 {
 		name := fmt.Sprint("leader-", i+1)
 		a.shards.Elections = append(a.shards.Elections, api.ShardSet{
-			Name: name, Service: name, Hosts: candidates, Shards: []api.Shard{{Node: leader.Name, Fence: 1, Since: &since}},
+			Name: name, State: api.WorkRunning, Service: name, Hosts: candidates,
+			Shards: []api.Shard{{Node: leader.Name, Fence: 1, Since: &since, WorkState: api.WorkRunning}},
 		})
 		leader.Services = append(leader.Services, api.Service{Name: name, Port: 9000, Meta: map[string]string{"shard": "0", "fence": "1"}})
 		a.services.Services = append(a.services.Services, api.ServiceGroup{Name: name, Instances: []api.ServiceInstance{

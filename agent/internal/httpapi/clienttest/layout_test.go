@@ -90,11 +90,11 @@ func wordyAgent() *fakeAgent {
 	a.setState("c", "failed")
 	a.addExit(wordyJob, 3, time.Minute)
 	a.jobs.Jobs = []api.Job{{
-		Name: wordyJob, Schedule: "0 3 * * *", TimeZone: "UTC", Problem: api.RunFailed, LastRun: &a.history.Runs[1],
+		Name: wordyJob, Schedule: "0 3 * * *", TimeZone: "UTC", State: api.WorkFailed, LastRun: &a.history.Runs[1],
 		LastSuccess: new(a.status.AsOf.Add(-27 * time.Hour)), NextDue: new(a.status.AsOf.Add(15 * time.Hour)),
 	}}
 	a.status.Suspensions = []api.Suspension{{Name: "vacuum", By: "root on a", Reason: "see " + long}}
-	a.jobs.Jobs = append(a.jobs.Jobs, api.Job{Name: "vacuum", Suspension: &a.status.Suspensions[0]})
+	a.jobs.Jobs = append(a.jobs.Jobs, api.Job{Name: "vacuum", State: api.WorkSuspended, Suspension: &a.status.Suspensions[0]})
 	a.locks.Locks = []api.Lock{{
 		Name: wordyJob, TTLMS: 15000, Holder: &api.LockHolder{Node: "a", PID: 7, Command: "export-invoices.sh"},
 		Waiters: []api.LockWaiter{{Node: "b", PID: 8, Command: "export-invoices.sh", Role: api.RoleJob, Position: 1}},

@@ -11,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/internal/testkit/slow"
 )
@@ -45,54 +46,27 @@ func TestStatusPageTellsTheTruth(t *testing.T) {
 		a.addExit("backup/1", 7, 2*time.Minute)
 		a.addExit("backup/2", 0, time.Minute)
 		a.addExit("backup", 0, time.Minute)
-		wantTimelines(t, open(t, a, ""), "failed backup/1", "alive backup", "alive backup/2")
+		wantTimelines(t, open(t, a, ""), "alive backup", "alive backup/2", "left backup/1")
 		wantTimelines(t, open(t, a, "?lock=backup"), "alive backup")
 	})
 
-	t.Run("work on a failed host is not green", func(t *testing.T) {
+	t.Run("unconfirmed work is not green", func(t *testing.T) {
 		a := newFakeAgent()
 		a.addWork("cron", "backup", "b")
 		a.addWork("mail", "report", "c")
-		a.setState("b", "failed")
+		a.shards.Elections[0].State = api.WorkUnconfirmed
+		a.shards.Elections[0].Shards[0].WorkState = api.WorkUnconfirmed
+		a.jobs.Jobs[0].State = api.WorkUnconfirmed
+		a.jobs.Jobs[0].Unconfirmed = "its lease has not been renewed"
 		ctx := open(t, a, "")
-		wantTimelines(t, ctx, "failed cron", "alive mail", "failed backup", "alive report")
-		if got := eval[int](t, ctx, `document.querySelectorAll('.lanes [data-state="failed"]').length`); got != 2 {
-			t.Errorf("%d lanes are marked as failed, want those of host b in cron and backup", got)
+		wantTimelines(t, ctx, "suspect cron", "alive mail", "suspect backup", "alive report")
+		if got := eval[int](t, ctx, `document.querySelectorAll('.lanes [data-state="suspect"]').length`); got != 2 {
+			t.Errorf("%d lanes are marked as suspect, want those of host b in cron and backup", got)
 		}
 		for _, query := range []string{"?election=cron", "?lock=backup"} {
 			if eval[bool](t, open(t, a, query), `document.querySelector('main [data-state="alive"]') !== null`) {
-				t.Errorf("%s shows something as alive, want only its failed host", query)
+				t.Errorf("%s shows something as alive, want nothing", query)
 			}
-		}
-	})
-
-	t.Run("a leader on a dead host is never green", func(t *testing.T) {
-		a := newFakeAgent()
-		a.addWork("cron", "backup", "c")
-		a.history.Runs = nil
-		ctx := open(t, a, "")
-		wantTimelines(t, ctx, "alive cron")
-		leader := a.shards.Elections[0].Shards[0]
-		// The lease passes through these steps: gossip drops the claim, and the agent then reads it from Redis.
-		for i, step := range []struct {
-			member string
-			shard  api.Shard
-			want   string
-		}{{"suspect", api.Shard{}, "failed"}, {"suspect", leader, "suspect"}, {"failed", leader, "failed"}} {
-			set := api.ShardSet{Name: "cron", Shards: []api.Shard{step.shard}, Hosts: []api.ShardHost{
-				{Node: "b", State: api.StateAlive}, {Node: "c", State: api.State(step.member)},
-			}}
-			if step.shard.Node == "" {
-				set.Unowned = []int{0}
-			}
-			a.setState("c", step.member)
-			a.change(func(a *fakeAgent) {
-				a.shards.Elections = []api.ShardSet{set}
-				a.status.Cluster.Label = fmt.Sprint(i)
-			})
-			a.emit("updated", "a step")
-			waitFor(t, ctx, "a refresh", fmt.Sprintf(`document.querySelector(".cluster bdi").textContent === "%d"`, i))
-			wantTimelines(t, ctx, step.want+" cron")
 		}
 	})
 
@@ -102,8 +76,11 @@ func TestStatusPageTellsTheTruth(t *testing.T) {
 		const reason = "<b>new</b> `disks`"
 		a.change(func(a *fakeAgent) {
 			a.status.Suspensions = []api.Suspension{{Name: "backup", By: "root on a"}, {Name: "cron", By: "root on a", Reason: reason}}
-			a.jobs.Jobs = []api.Job{{Name: "backup", Suspension: &a.status.Suspensions[0]}}
-			a.shards.Elections = []api.ShardSet{{Name: "cron", Shards: []api.Shard{{}}, Unowned: []int{0}, Hosts: []api.ShardHost{{Node: "b", State: api.StateAlive}}}}
+			a.jobs.Jobs = []api.Job{{Name: "backup", State: api.WorkSuspended, Suspension: &a.status.Suspensions[0]}}
+			a.shards.Elections = []api.ShardSet{{
+				Name: "cron", State: api.WorkSuspended, Shards: []api.Shard{{WorkState: api.WorkSuspended}}, Unowned: []int{0},
+				Hosts: []api.ShardHost{{Node: "b", State: api.StateAlive}},
+			}}
 		})
 		a.emit("updated", "suspended")
 		waitFor(t, ctx, "the reason as plain text", fmt.Sprintf(`document.querySelector("#suspensions:not([hidden])")?.innerText.includes(%q)`, reason))
@@ -120,15 +97,15 @@ func TestStatusPageTellsTheTruth(t *testing.T) {
 		for i := range 22 {
 			a.addExit(fmt.Sprint("lock-", i), 1, time.Hour)
 		}
-		a.addExit("recent", 1, time.Minute)
 		a.addExit("watched", 1, 2*time.Hour)
+		a.jobs.Jobs = []api.Job{{Name: "watched", State: api.WorkFailed}}
 		a.status.Expected.Problems = []api.ExpectedName{{Name: "watched", Problem: api.RunFailed}}
 		ctx := open(t, a, "")
-		if got := eval[[]string](t, ctx, timelines); len(got) != 20 || got[0] != "failed watched" || got[1] != "failed recent" {
-			t.Errorf("timelines = %q, want 20 that begin with watched and recent", got)
+		if got := eval[[]string](t, ctx, timelines); len(got) != 20 || got[0] != "failed watched" || got[1] != "left lock-0" {
+			t.Errorf("timelines = %q, want 20 that begin with watched and a grey lock-0", got)
 		}
 		run(t, ctx, chromedp.Click(chromedp.CSS("#jobs .rest a")), chromedp.WaitVisible(chromedp.CSS(`[data-key="lock-21"]`)))
-		waitFor(t, ctx, "all jobs", timelines+`.length === 24`)
+		waitFor(t, ctx, "all jobs", timelines+`.length === 23`)
 	})
 
 	t.Run("the headline changes when the agent stops", func(t *testing.T) {
@@ -159,8 +136,9 @@ func TestStatusPageTellsTheTruth(t *testing.T) {
 
 	t.Run("the headline names the worst problem and counts the rest", func(t *testing.T) {
 		a := newFakeAgent()
-		a.status.Services.Degraded = []api.DegradedService{{Name: "api", Instances: 5, InRotation: 1}}
-		a.status.Warnings = []api.Warning{{Code: warning.PacketsLost}, {Code: warning.RedisPassword}}
+		for _, code := range []string{warning.RedisPassword, warning.ServiceDegraded, warning.PacketsLost} {
+			a.status.Verdict.Problems = append(a.status.Verdict.Problems, describe.Raise(code, "api", "", ""))
+		}
 		const want = "The cluster is healthy, but this host cannot log in to Redis (and 2 more problems)"
 		if got := eval[string](t, open(t, a, ""), headline); got != want {
 			t.Errorf("headline = %q, want %q", got, want)
@@ -208,10 +186,12 @@ func (a *fakeAgent) addExit(name string, status int, ago time.Duration) {
 func (a *fakeAgent) addWork(election, job, host string) {
 	since := a.status.AsOf.Add(-time.Minute)
 	a.shards.Elections = append(a.shards.Elections, api.ShardSet{
-		Name: election, Shards: []api.Shard{{Node: host, Fence: 1, Since: &since}},
+		Name: election, State: api.WorkRunning, Shards: []api.Shard{{Node: host, Fence: 1, Since: &since, WorkState: api.WorkRunning}},
 		Hosts: []api.ShardHost{{Node: host, State: api.StateAlive, Owned: 1}},
 	})
-	a.history.Runs = append(a.history.Runs, api.Run{Name: job, Node: host, Started: since, Outcome: api.RunRunning})
+	running := api.Run{Name: job, Node: host, Fence: 2, Started: since, Outcome: api.RunRunning}
+	a.history.Runs = append(a.history.Runs, running)
+	a.jobs.Jobs = append(a.jobs.Jobs, api.Job{Name: job, State: api.WorkRunning, Running: &running})
 }
 
 // longNamesAgent returns an agent called host, which appears in every part of the page.

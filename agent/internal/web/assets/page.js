@@ -142,7 +142,8 @@ async function refresh() {
     lastError = "";
     draw();
   } catch (err) {
-    lastError = err instanceof TypeError ? "the agent does not answer" : err.message;
+    const isSilent = err instanceof TypeError || err instanceof DOMException; // refused, or timed out
+    lastError = isSilent ? "the agent does not answer" : err.message;
   }
   fetching = false;
   showFreshness();
@@ -267,6 +268,18 @@ filter.hidden = false;
 filter.addEventListener("input", () => {
   clearTimeout(filterTimer);
   filterTimer = setTimeout(() => setQueryParam("filter", filter.value.trim()), 150); // debounce
+});
+// Back and Forward change the URL, but may keep the page as it was. The URL counts.
+function followURL() {
+  clearTimeout(filterTimer);
+  filter.value = new URLSearchParams(location.search).get("filter") ?? "";
+  markSortColumn();
+  refreshSoon();
+}
+window.addEventListener("popstate", followURL);
+window.addEventListener("pageshow", (e) => {
+  const [navigation] = performance.getEntriesByType("navigation");
+  if (e.persisted || navigation?.type === "back_forward") followURL();
 });
 document.addEventListener("keydown", (e) => {
   if (e.key !== "/" || e.target === filter || e.ctrlKey || e.metaKey || e.altKey) return;

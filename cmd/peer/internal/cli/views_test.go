@@ -128,18 +128,18 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 				s.startJob("")(0)
 				s.Sleep(6 * time.Minute)
 			},
-			truth{db: "p0", cron: "p0", overdue: true, job: `"suspect","note":"overdue; exit 0.*was due [^"]*\(UTC\)`},
+			truth{db: "p0", cron: "p0", overdue: true, job: `"failed","note":"overdue; exit 0.*was due [^"]*\(UTC\)`},
 		},
 		"an overdue job still runs": {
 			func(s *site) { s.startJob("10s") },
-			truth{db: "p0", cron: "p0", overdue: true, job: `"suspect","note":"overdue; running on p0 for`},
+			truth{db: "p0", cron: "p0", overdue: true, job: `"failed","note":"overdue; running on p0 for`},
 		},
 		"a job on demand has failed": {
 			func(s *site) {
 				s.startJob("never")(0)
 				s.startJob("")(1)
 			},
-			truth{db: "p0", cron: "p0", job: `"left","note":"exit 1[^"]*not watched`},
+			truth{db: "p0", cron: "p0", job: `"left","note":"exit 1[^"]*not a watched job`},
 		},
 		"a job ends while Redis is away": {
 			func(s *site) {
