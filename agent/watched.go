@@ -24,7 +24,11 @@ func (lk *locking) readExpected() (s expected.Snapshot) {
 // readSnapshot reads those elections and jobs now.
 func (lk *locking) readSnapshot(ctx context.Context) (expected.Snapshot, error) {
 	suspensions, _ := lk.suspensions.Sync(ctx) // if Redis is down, the next read fails too
-	return expected.Read(ctx, lk.client, suspensions, expected.AnnouncedLocks(lk.membership.cluster.View()))
+	crontabs, err := lk.readDeclared(ctx)
+	if err != nil {
+		return expected.Snapshot{}, err
+	}
+	return expected.Read(ctx, lk.client, suspensions, crontabs, expected.AnnouncedLocks(lk.membership.cluster.View()))
 }
 
 // completeSnapshot adds what the agent knows without a call to Redis.

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// JobRecordVersion is the format of a JobRecord in Redis.
-const JobRecordVersion = 1
+// JobRecordVersion is the format of a JobRecord in Redis. A new version may only add fields, so every release reads
+// every version. Version 1 lacks JobCommand.Line.
+const JobRecordVersion = 2
 
 // JobRecord is what the hosts of a `peer job` know of its runs. It is stored beside the job's lock, and does not
 // depend on the history.

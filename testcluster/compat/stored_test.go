@@ -300,7 +300,7 @@ func recordRuns(t *testing.T, p peer, a *agent, env []string) {
 	a.ask(fmt.Sprintf(`POST /v1/history/hung {"lease":%q,"outcome":"yielded","stop_cause":"hung"}`, hung))
 	// In version 4 (v0.10.0), a run can have a forced stop.
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "--at-most", "1s", "--stop-timeout", "1s", "killed", "--", "sh", "-c", `trap "" TERM; sleep 600`)
-	// Version 1 of a job's record (v0.18.0) consists of locks, and version 2 (v0.19.0) is one key.
+	// A job's record consists of locks in v0.18.0, and is one key since v0.19.0.
 	p.run(t, append(env, "PEER_NAME=b"), "job", "--expect", "CRON_TZ=UTC 0 3 * * *", "scheduled", "--", "true")
 	// Version 5 of the history (v0.19.0) marks maintenance. That release also has suspensions, and a log of alerts.
 	p.run(t, append(env, "PEER_NAME=b"), "lock", "scheduled", "--", "true")

@@ -3,7 +3,6 @@ package expected
 import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/lockinfo"
-	"github.com/peerhq/peer/internal/app/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -52,15 +51,24 @@ func (s Snapshot) job(n Name) api.Job {
 	if s.isUnwatched(n) {
 		job.Problem = api.RunUnwatched
 	}
+	if job.Problem == "" {
+		job.Problem, _ = s.problemOf(n)
+	}
+	window := n.statedWindow(s.afterSuspension(n))
+	job.Schedule = window.Schedule
+	if !window.Due.IsZero() {
+		job.TimeZone = window.Due.Location().String()
+		if job.Suspension == nil || job.Suspension.Until != nil {
+			job.NextDue = &window.Due
+		}
+	}
 	if len(n.Runs) == 0 {
 		return job
 	}
 	runs := n.Runs[0]
-	job.Problem, _ = s.problemOf(n)
 	job.Retrying = n.IsRetrying
 	job.Attempt = n.Attempt
 	job.Attempts = n.Attempts
-	job.Schedule = schedule.Stated(runs[0])
 	if !n.LastSuccess.IsZero() {
 		job.LastSuccess = new(n.LastSuccess)
 	}
@@ -73,17 +81,11 @@ func (s Snapshot) job(n Name) api.Job {
 			job.Unconfirmed = s.doubtAbout(hold)
 		}
 	}
-	if due, _ := schedule.Due(s.afterSuspension(n)); !due.IsZero() {
-		job.TimeZone = due.Location().String()
-		if job.Suspension == nil || job.Suspension.Until != nil {
-			job.NextDue = &due
-		}
-	}
 	return job
 }
 
 // isUnwatched reports whether nothing but its name is known of n, as after Redis has lost its data.
 func (s Snapshot) isUnwatched(n Name) bool {
 	hasCandidates := len(n.Lock.Holds()) > 0 || len(n.Lock.Waiters) > 0 || len(n.Roster.Holds()) > 0
-	return s.Unknown == nil && len(n.Runs) == 0 && !hasCandidates
+	return s.Unknown == nil && len(n.Runs) == 0 && !hasCandidates && !n.isOnlyDeclared
 }

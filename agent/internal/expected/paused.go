@@ -27,9 +27,9 @@ func (s Snapshot) MayBePaused(name string, missingFor time.Duration) bool {
 func (s Snapshot) pauseExplains(n Name, problem api.RunProblem) bool {
 	switch problem {
 	case api.RunOverdue:
-		last := n.Runs[0][0]
-		limit, _ := overdueAfter(n.Runs[0], s.At)
-		return last.Outcome != lockclient.RunRunning && s.MayBePaused(n.Name, s.At.Sub(last.Started)-limit)
+		last := n.newestRun()
+		window, _ := n.windowAfter(last, s.At)
+		return last.Outcome != lockclient.RunRunning && s.MayBePaused(n.Name, s.At.Sub(window.Deadline))
 	case api.RunNoCandidates: // Redis does not list the candidates whose requests it refuses
 		last := n.lastRun()
 		if last.Ended.IsZero() { // it has vanished, perhaps with the old primary's host

@@ -35,18 +35,25 @@ func (s Snapshot) advise(n Name, problem api.RunProblem) (code, fix string) {
 	seeHistory := "see " + hint.Command("peer history %s", n.Name)
 	forget := hint.Command("peer history --forget %s", n.Name)
 	seeOrRetire := seeHistory + "; if it is retired, run " + forget
+	rerun := hint.Command("peer job --now %s -- COMMAND", n.Name)
+	afterEdit := "; if you have changed its schedule, " + forget + " clears the old deadline"
+	if len(n.Periods) > 0 {
+		seeOrRetire = seeHistory + "; if it is retired, remove it from FILE and run " + forget
+		rerun = hint.Command("peer cron --now %s FILE", n.Name)
+		afterEdit = "; check that cron calls `peer cron FILE` on its hosts; to run it now, use " + rerun
+	}
 	switch problem {
 	case api.RunFailed:
 		failed := n.Runs[0][lastEndedRun(n.Runs[0])]
 		return warning.JobFailed, "its output is in cron's mail or in the log of " + withoutBackticks(failed.Node) + "; to repeat it, run " +
-			hint.Command("peer job --now %s -- COMMAND", n.Name) + "; " + seeOrRetire
+			rerun + "; " + seeOrRetire
 	case api.RunOverdue:
 		fix = seeOrRetire
-		if hold, isHeld := s.holdOf(n.Name, n.Runs[0][0].Fence); isHeld {
+		if hold, isHeld := s.holdOf(n.Name, n.newestRun().Fence); isHeld {
 			fix = fmt.Sprintf("if it hangs, stop its process on %s; use %s only as a last resort, because the job may keep running",
 				withoutBackticks(hold.String()), hint.Command("peer unlock --force %s", n.Name))
 		}
-		return warning.JobOverdue, fix + "; if you have changed its schedule, " + forget + " clears the old deadline"
+		return warning.JobOverdue, fix + afterEdit
 	case api.RunFailing:
 		return warning.ElectionFailing, seeHistory + " and the candidates' logs"
 	}
@@ -66,8 +73,9 @@ func (s Snapshot) Unwatched() (names []string) {
 	return names
 }
 
-// Warnings says which work the agents cannot watch.
-func (s Snapshot) Warnings() (out []api.Warning) {
+// Warnings says which work the agents cannot watch, and what is wrong with the files of `peer cron`.
+func (s Snapshot) Warnings() []api.Warning {
+	out := slices.Clone(s.crontabWarnings)
 	if names := s.Unwatched(); len(names) > 0 {
 		out = append(out, api.Warning{
 			Code: warning.Unwatched,

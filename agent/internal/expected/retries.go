@@ -20,7 +20,7 @@ func (s *Snapshot) readRetries(ctx context.Context, c *lockclient.Client) error 
 			return nil
 		}
 		runs := n.Runs[0]
-		problem, _ := judgeJob(runs, s.At)
+		problem, _ := n.judgeJob(s.At)
 		mayBeRetrying := problem == api.RunFailed && (runs[0].Ended.IsZero() || s.At.Sub(runs[0].Ended) < retryPatience)
 		hasRecovered := succeeded(runs[0]) && len(runs) > 1 && !succeeded(runs[1])
 		if !mayBeRetrying && !hasRecovered {

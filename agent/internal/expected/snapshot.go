@@ -10,6 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/agent/internal/suspension"
+	"github.com/peerhq/peer/internal/app/declared"
 	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/base/private"
@@ -41,6 +42,8 @@ type Snapshot struct {
 	// holds has the holds of the locks under which work seems to run, by the lock's name.
 	holds     map[string][]lockclient.Hold
 	holdsRead time.Time // by this host's clock
+
+	crontabWarnings []api.Warning
 }
 
 // namesOnly returns what is still known of s at that age.
@@ -57,7 +60,7 @@ func (s Snapshot) namesOnly(age time.Duration) Snapshot {
 }
 
 // Read reads a Snapshot from Redis. announced comes from AnnouncedLocks.
-func Read(ctx context.Context, c *lockclient.Client, suspensions suspension.State, announced []string) (Snapshot, error) {
+func Read(ctx context.Context, c *lockclient.Client, suspensions suspension.State, crontabs declared.State, announced []string) (Snapshot, error) {
 	summaries, err := lockclient.Private(private.LockOptions{}).WatchedSummaries(ctx, c)
 	if err != nil {
 		return Snapshot{}, err
@@ -66,6 +69,7 @@ func Read(ctx context.Context, c *lockclient.Client, suspensions suspension.Stat
 	for _, summary := range summaries {
 		s.Names = append(s.Names, Name{Name: summary.Name, Kind: summary.Kind, LastSuccess: summary.LastSuccess})
 	}
+	s.addDeclared(crontabs)
 	slices.SortFunc(s.Names, func(a, b Name) int { return cmp.Compare(a.Name, b.Name) })
 	if err := s.readLocks(ctx, c); err != nil {
 		return Snapshot{}, err
@@ -73,10 +77,10 @@ func Read(ctx context.Context, c *lockclient.Client, suspensions suspension.Stat
 	if err := s.readRuns(ctx, c, recentRuns, func(Name) bool { return true }); err != nil {
 		return Snapshot{}, err
 	}
-	s.Full = len(s.Names) >= maxSummaries && !slices.ContainsFunc(s.Names, Name.makesRoom)
+	s.Full = len(summaries) >= maxSummaries && !slices.ContainsFunc(s.Names, Name.makesRoom)
 	needsOlderRuns := func(n Name) bool {
 		problem, _ := n.judge(s.At)
-		mayShowLongerPauses := problem == api.RunOverdue && n.Runs[0][0].Expect == 0
+		mayShowLongerPauses := problem == api.RunOverdue && n.newestRun().Expect == 0 && len(n.Periods) == 0
 		return mayShowLongerPauses || n.hasMaintenance
 	}
 	if err := s.readRuns(ctx, c, allRuns, needsOlderRuns); err != nil {
@@ -96,7 +100,7 @@ func Read(ctx context.Context, c *lockclient.Client, suspensions suspension.Stat
 
 // makesRoom reports whether the history drops n for a further name, because it has run only once.
 func (n Name) makesRoom() bool {
-	if len(n.Runs) == 0 {
+	if len(n.Runs) == 0 || n.isOnlyDeclared {
 		return false
 	}
 	last := n.Runs[0][0]
@@ -138,6 +142,9 @@ func (s *Snapshot) readRuns(ctx context.Context, c *lockclient.Client, perLock i
 		for _, lock := range n.locks() {
 			runs := slices.DeleteFunc(byLock[lock], func(r lockclient.Run) bool { return r.Maintenance })
 			n.hasMaintenance = n.hasMaintenance || len(runs) < len(byLock[lock])
+			if n.isOnlyDeclared { // earlier runs have been forgotten
+				runs = slices.DeleteFunc(runs, func(r lockclient.Run) bool { return r.Started.Before(n.Periods[0].Since) })
+			}
 			if len(runs) > 0 {
 				n.Runs = append(n.Runs, runs)
 			}

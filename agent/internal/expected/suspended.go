@@ -10,7 +10,6 @@ import (
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/app/lockinfo"
-	"github.com/peerhq/peer/internal/app/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -43,8 +42,8 @@ func (s Snapshot) isOverdueBySuspension(n Name) bool {
 	if s.Suspensions.Of(n.Name).InForce(s.Suspensions.Now) {
 		return true
 	}
-	_, deadline := s.windowAfter(n, s.afterSuspension(n))
-	return s.At.Before(deadline)
+	window, _ := n.windowAfter(s.afterSuspension(n), s.At)
+	return !window.EndsBefore(s.At)
 }
 
 // afterSuspension returns the run from which the next time of the job n follows. A start that a suspension has made skip
@@ -52,9 +51,9 @@ func (s Snapshot) isOverdueBySuspension(n Name) bool {
 // Any other suspension changes nothing, or a daily deploy would hide a job that never starts.
 func (s Snapshot) afterSuspension(n Name) lockclient.Run {
 	suspension := s.Suspensions.Of(n.Name)
-	last := asIfRunAt(n.Runs[0][0], suspension.Skipped)
-	due, deadline := s.windowAfter(n, last)
-	if !due.After(suspension.Until) && !deadline.Before(suspension.Since) {
+	last := asIfRunAt(n.newestRun(), suspension.Skipped)
+	window, _ := n.windowAfter(last, s.At)
+	if !window.Due.After(suspension.Until) && !window.EndsBefore(suspension.Since) {
 		return asIfRunAt(last, suspension.Until)
 	}
 	return last
@@ -67,17 +66,6 @@ func asIfRunAt(last lockclient.Run, t time.Time) lockclient.Run {
 		last.Expect = 0
 	}
 	return last
-}
-
-// windowAfter returns when the run of n after last is due, and when it is overdue.
-func (s Snapshot) windowAfter(n Name, last lockclient.Run) (due, deadline time.Time) {
-	due, deadline = schedule.Due(last)
-	if deadline.IsZero() {
-		limit, _ := overdueAfter(n.Runs[0], s.At)
-		due = last.Started.Add(limit)
-		deadline = due
-	}
-	return due, deadline
 }
 
 // readIgnored sets IgnoredOn. Only the records of jobs that have run in spite of a suspension are read.

@@ -196,7 +196,7 @@ type fullAgent interface {
 
 func toAgent(a fullAgent) httpapi.Agent {
 	metrics, _ := a.(prometheus.Gatherer)
-	return httpapi.Agent{Metrics: metrics, View: a, Picker: a, Services: a, Registry: a, Locks: a, History: fakeHistory{}, Records: fakeRecords{}, Feed: a, Answers: fakeAnswers{}, Host: a, Admin: a, Doctor: a, Elections: fakeElections{}, Jobs: fakeJobs{}, Suspensions: fakeSuspensions{}, Alerts: fakeAlerts{}}
+	return httpapi.Agent{Metrics: metrics, View: a, Picker: a, Services: a, Registry: a, Locks: a, History: fakeHistory{}, Records: fakeRecords{}, Crontabs: fakeCrontabs{}, Feed: a, Answers: fakeAnswers{}, Host: a, Admin: a, Doctor: a, Elections: fakeElections{}, Jobs: fakeJobs{}, Suspensions: fakeSuspensions{}, Alerts: fakeAlerts{}}
 }
 
 // fakeElections has no elections. The election routes are tested in package agent.

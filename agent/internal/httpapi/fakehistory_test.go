@@ -67,3 +67,12 @@ func (fakeAlerts) AlertLog(context.Context, string) (api.AlertLog, error) { retu
 func (fakeAlerts) UpdateAlertLog(context.Context, string, api.AlertLogUpdate) error { return nil }
 
 func (fakeSuspensions) RecordSkip(context.Context, string) error { return nil }
+
+// fakeCrontabs forgets every declaration.
+type fakeCrontabs struct{}
+
+func (fakeCrontabs) Crontabs(context.Context) (api.Crontabs, error) {
+	return api.Crontabs{Crontabs: []api.Crontab{}}, nil
+}
+
+func (fakeCrontabs) DeclareCrontab(context.Context, string, api.Crontab) error { return nil }

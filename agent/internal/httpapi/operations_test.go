@@ -175,6 +175,11 @@ var operations = map[string]operation{
 	"GET /v1/jobs/{name}": {
 		id: "getJob", summary: "A list with only this job", answer: api.Jobs{}, fails: lockErrorKinds(api.KindNoLock),
 	},
+	"GET /v1/crontabs": {id: "listCrontabs", summary: "What `peer cron` has declared on this host", answer: api.Crontabs{}, fails: lockErrorKinds()},
+	"PUT /v1/crontabs/{name}": {
+		id: "declareCrontab", summary: "Declare the jobs and mistakes of one of this host's files", body: api.Crontab{}, answer: struct{}{},
+		more: "It serves only `peer cron`.", fails: lockErrorKinds(),
+	},
 	"GET /v1/suspensions": {id: "listSuspensions", summary: "The suspended jobs and elections", answer: api.Suspensions{}, fails: lockErrorKinds()},
 	"GET /v1/suspensions/{name}": {
 		id: "getSuspension", summary: "A list with the suspension of this name, or an empty one", answer: api.Suspensions{}, fails: lockErrorKinds(),

@@ -10,6 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpserver"
+	"github.com/peerhq/peer/internal/app/declared"
 	"github.com/peerhq/peer/internal/base/spell"
 )
 
@@ -49,6 +50,9 @@ func (ro *router) routeOf(r *http.Request) httpserver.Route {
 	}
 	if pattern == answerRoute {
 		rt.MaxBody = maxAnswerBody
+	}
+	if pattern == declareRoute {
+		rt.MaxBody = declared.MaxSize
 	}
 	return rt
 }

@@ -47,6 +47,7 @@ func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []
 		locks     = &locksAPI{locks: a.Locks, log: log}
 		history   = historyAPI{a.History}
 		records   = jobRecordsAPI{a.Records}
+		crontabs  = crontabsAPI{a.Crontabs}
 		jobs      = jobsAPI{a.Jobs}
 		suspended = suspensionsAPI{a.Suspensions}
 		alerts    = alertsAPI{a.Alerts}
@@ -105,6 +106,8 @@ func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []
 		{"PUT /v1/jobs/{name}/record", access.Use, nil, records.put},
 		{"GET /v1/jobs", access.Read, nil, jobs.list},
 		{"GET /v1/jobs/{name}", access.Read, nil, jobs.list},
+		{"GET /v1/crontabs", access.Read, nil, crontabs.list},
+		{declareRoute, access.Use, nil, crontabs.declare},
 		{"GET /v1/suspensions", access.Read, nil, suspended.list},
 		{"GET /v1/suspensions/{name}", access.Read, nil, suspended.list},
 		{"GET /v1/suspensions/{name}/work", access.Read, nil, suspended.work},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/peerhq/peer/agent/internal/sidefile"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/app/declared"
 	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
@@ -31,6 +32,7 @@ type Config struct {
 	File     sidefile.Config // without its name and schema
 	Node     string
 	View     func() *cluster.View
+	Declared func(context.Context) (declared.State, error)
 }
 
 // storedVersion is the format of suspensions.json. A new version may only add fields, so every release reads every

@@ -171,7 +171,7 @@ func TestFrequentJobsLockExpiresWithinHalfItsInterval(t *testing.T) {
 	}
 }
 
-// The locks are a job's record in version 1, as a host finds it after an upgrade.
+// The locks are a job's record in its oldest format, as a host finds it after an upgrade.
 func TestJobDoesNotRepeatATimeThatOnlyAnOldRecordHas(t *testing.T) {
 	slow.Test(t)
 	t.Parallel()

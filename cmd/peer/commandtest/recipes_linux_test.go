@@ -415,7 +415,7 @@ func TestRecipesRecoverFromABadRelease(t *testing.T) {
 		rolledBack := time.Now()
 		f.within(10*time.Second, rolledBack, "all hosts are eligible, and wait", func() bool {
 			lock, _ := agentClient(f, f.agents["c"]).Lock(f.Context(), "work")
-			return len(lock.Waiters) == 2 && !strings.Contains(f.runPeer("c", "shards", "-o", "json"), "failing")
+			return len(lock.Waiters) == 2 && !strings.Contains(f.runPeer("c", "shards", "-o", "json"), `"ineligible"`)
 		})
 		for _, step := range [][]string{{"handover", "work"}, {"drain", "--until-stopped", "--wait=10s"}} {
 			lock, _ := agentClient(f, f.agents["c"]).Lock(f.Context(), "work")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/declared"
 	"github.com/peerhq/peer/internal/app/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -66,7 +67,11 @@ func ForgetHistory(ctx context.Context, c *lockclient.Client, name string) error
 	if held, ok := errors.AsType[*lockclient.HeldError](err); ok {
 		return api.KindLockHeld.Problem(fmt.Sprintf("%q runs on %s", held.Name, held.Holder.Node), "stop it on all hosts first")
 	}
-	if err == nil && !existed {
+	if err != nil {
+		return err
+	}
+	wasDeclared, err := declared.Forget(ctx, c, name)
+	if err == nil && !existed && !wasDeclared {
 		return api.KindNoLock.Problem(fmt.Sprintf("%q is not expected: it has never run, or has already been forgotten", name),
 			"see `peer history` for the names")
 	}

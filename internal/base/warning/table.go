@@ -39,6 +39,10 @@ var (
 	Advertise = row(Warnings, "advertise", "The address that the agent has chosen to advertise may be the wrong one.", Traits{})
 	Conflict  = row(Warnings, "conflict", "Two live members have the same name, so the newer one is out of rotation.",
 		Traits{Severity: Outage, Rank: RankTwoOwners, Kind: "member", Condition: "conflict"})
+	CronDiffers = row(Warnings, "cron_differs", "The hosts have had different schedules for a job of `peer cron` for an hour.",
+		Traits{Severity: Attention, Rank: RankWork, Headline: "a job has different schedules"})
+	CronError = row(Warnings, "cron_error", "A file of `peer cron` has errors, so some of its jobs do not run.",
+		Traits{Severity: Attention, Rank: RankWork, Headline: "a crontab has errors"})
 	CutOff = row(Warnings, "cut_off", "No other member responds: this one is cut off, or is the last one running.",
 		Traits{Severity: Attention, Rank: RankRedundancy, Headline: "no other member responds", HiddenBy: NotReady})
 	DataDir = row(Warnings, "data_dir", "The agent cannot use or write to its data directory.", Traits{})

@@ -66,7 +66,8 @@ func runCron(inv *invocation) error {
 		return exit.Usagef("--check runs nothing, so it does not go with --now")
 	}
 	path := inv.Args[0]
-	file := crontab.Read(path, cronHost(inv))
+	markers := newMarkers(inv)
+	file := crontab.Read(path, cronHost(inv, markers))
 	if inv.Bool("check") {
 		return checkCrontab(inv, path, file)
 	}
@@ -76,7 +77,7 @@ func runCron(inv *invocation) error {
 	if inv.IsSet("now") {
 		return rerunLine(inv, path, file)
 	}
-	return runDueLines(inv, path, file, minute)
+	return runDueLines(inv, path, file, markers, minute)
 }
 
 func checkCrontab(inv *invocation, path string, file crontab.File) error {
@@ -106,7 +107,7 @@ func checkCrontab(inv *invocation, path string, file crontab.File) error {
 	return err
 }
 
-func runDueLines(inv *invocation, path string, file crontab.File, minute time.Time) error {
+func runDueLines(inv *invocation, path string, file crontab.File, markers markers, minute time.Time) error {
 	isTyped := output.IsTerminal(inv.Stderr)
 	if isTyped || cron.ShouldMail(path, file.Mistakes, minute) {
 		for _, m := range file.Mistakes {
@@ -122,7 +123,12 @@ func runDueLines(inv *invocation, path string, file crontab.File, minute time.Ti
 	if len(orders) == 0 && isTyped {
 		inv.Note("no job is due in this minute; %s shows when they are", hint.Command("peer cron --check %s", path))
 	}
+	declareErr := make(chan error, 1) // the jobs do not wait for the declaration
+	go func() { declareErr <- cron.Declare(inv, inv.locator.Quiet(), path, file, markers.connectWait) }()
 	err := cron.Run(orders, inv.Environ, inv.Printer)
+	if err := <-declareErr; err != nil && isTyped {
+		inv.Note("failed to tell the cluster about the jobs, so new ones are not watched yet: %v", err)
+	}
 	if len(file.Mistakes) > 0 {
 		return cmp.Or(err, exit.WithCode(exit.Config, nil))
 	}
@@ -135,6 +141,10 @@ func rerunLine(inv *invocation, path string, file crontab.File) error {
 	var names []string
 	for _, job := range file.Jobs {
 		if job.Name == name {
+			if other := cron.OtherUser(inv, inv.locator.Quiet(), name); other != "" {
+				return exit.WithCode(exit.Refused, fmt.Errorf("cron: this host runs %s as the user %s, who might be unable to change the files "+
+					"that you leave; run %s", output.Cell(name), output.Cell(other), hint.Command("sudo -Hu %s peer cron --now %s %s", other, name, path)))
+			}
 			p := cmdline.Process{Stdout: inv.Stdout, Stderr: inv.Stderr, Environ: inv.Environ}
 			return runOrder(inv, p, inv.orderFor(job, time.Time{}), runner.Streams{})
 		}

@@ -102,27 +102,58 @@ func cronJobMain() int {
 	return cron.Serve(func(o cron.Order, streams runner.Streams) error { return runOrder(context.Background(), p, o, streams) })
 }
 
-// cronHost answers the parser's questions. It remembers the answers, because most lines of a long file ask the same.
-func cronHost(inv *invocation) crontab.Host {
+// markers parses the flags of a file's markers. It remembers the results, because most lines of a long file have the same.
+type markers struct {
+	ctx     context.Context
+	command *cmdline.Command
+	parsed  map[string]parsedMarker
+}
+
+type parsedMarker struct {
+	connectWait time.Duration
+	err         error
+}
+
+func newMarkers(ctx context.Context) markers {
+	return markers{ctx, lineCommand(), map[string]parsedMarker{}}
+}
+
+func (m markers) parse(job crontab.Job) parsedMarker {
+	expect := orDaily(job.Schedule)
+	due, _ := expect.OccurrenceAt(time.Now())
+	key := fmt.Sprint(job.Flags, due.Interval())
+	result, isKnown := m.parsed[key]
+	if isKnown {
+		return result
+	}
+	order := cron.Order{Name: job.Name, Flags: job.Flags, Args: []string{"/bin/sh"}}
+	result.err = callWithFlags(m.ctx, cmdline.Process{Stdout: io.Discard, Stderr: io.Discard}, m.command, order, func(inv *invocation) error {
+		spec, _, err := parseJob(inv, expect)
+		if err == nil {
+			result.connectWait = spec.ConnectWait
+		}
+		return err
+	})
+	m.parsed[key] = result
+	return result
+}
+
+// connectWait returns how long a start of job may wait for Redis. Without that flag, it is the longest default.
+// The default for a frequent job changes with the next interval, and so would the declaration.
+func (m markers) connectWait(job crontab.Job) time.Duration {
+	if !slices.ContainsFunc(job.Flags, func(word string) bool { return strings.Contains(word, "connect-wait") }) {
+		return jobDefaults.connectWait
+	}
+	return m.parse(job).connectWait
+}
+
+// cronHost answers the parser's questions.
+func cronHost(inv *invocation, markers markers) crontab.Host {
 	zone, _ := schedule.LoadZone("") // the host always has one
-	marker := lineCommand()
-	flagErrors := map[string]error{}
 	isUser := map[string]bool{}
 	return crontab.Host{
-		Zone: zone,
-		CheckFlags: func(job crontab.Job) error {
-			expect := orDaily(job.Schedule)
-			due, _ := expect.OccurrenceAt(time.Now())
-			key := fmt.Sprint(job.Flags, due.Interval())
-			if _, isKnown := flagErrors[key]; !isKnown {
-				order := cron.Order{Name: job.Name, Flags: job.Flags, Args: []string{"/bin/sh"}}
-				flagErrors[key] = callWithFlags(inv, cmdline.Process{Stdout: io.Discard, Stderr: io.Discard}, marker, order, func(inv *invocation) error {
-					_, _, err := parseJob(inv, expect)
-					return err
-				})
-			}
-			return flagErrors[key]
-		},
+		Zone:       zone,
+		CheckFlags: func(job crontab.Job) error { return markers.parse(job).err },
 		IsUserColumn: func(word string, job crontab.Job) bool {
 			if _, isKnown := isUser[word]; !isKnown && !strings.Contains(word, "/") {
 				_, err := user.Lookup(word)

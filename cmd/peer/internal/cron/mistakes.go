@@ -16,9 +16,8 @@ const day = 24 * time.Hour
 // ShouldMail reports whether the call of this minute prints the mistakes of the file at path, which cron then mails. It
 // does so when they have changed, and then daily. It must also be called if there are none, so that it notices their return.
 func ShouldMail(path string, mistakes []crontab.Mistake, minute time.Time) bool {
-	absolute, _ := filepath.Abs(path) // without a working directory, the file cannot be read either
 	dir, err := userstate.Dir("cron")
-	stamp := filepath.Join(dir, fmt.Sprintf("%.16x.mistakes", sha256.Sum256([]byte(absolute))))
+	stamp := filepath.Join(dir, fileID(path)+".mistakes")
 	if err == nil {
 		var isDue bool
 		if isDue, err = updateStamp(stamp, mistakes, minute); err == nil {

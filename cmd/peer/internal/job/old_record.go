@@ -11,14 +11,14 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// Version 1 of a job's record consists of locks that a minimum hold time keeps in Redis:
+// The oldest format of a job's record consists of locks that a minimum hold time keeps in Redis:
 //
 //	NAME/.run/TIME      the scheduled time was taken; the holder's command is "FENCE UID DIGEST"
 //	NAME/.run/TIME/ok   its run has succeeded
 //
 // Nothing writes them. A job without a record reads them, so that it does not repeat the time of an upgrade.
 
-// findOldRun returns the run of the scheduled time in a record of version 1, or nil.
+// findOldRun returns the run of the scheduled time in those locks, or nil.
 func (j *job) findOldRun(ctx context.Context) (*api.JobRun, error) {
 	name := j.name + "/.run/" + j.due.Time.UTC().Format("20060102T1504Z")
 	taken, err := j.holdOn(ctx, name)

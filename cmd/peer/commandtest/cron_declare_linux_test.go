@@ -1,0 +1,48 @@
+package commandtest
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
+)
+
+// notDue returns a file whose job backup is due in twelve hours.
+func notDue() string {
+	return fmt.Sprintf("CRON_TZ=UTC\n# peer: backup\n0 %d * * * echo secret-command >ran; false\n", (time.Now().UTC().Hour()+12)%24)
+}
+
+func TestCronDeclaresItsJobsAndErrorsDirectlyAndThroughTheAgent(t *testing.T) {
+	s := newCronSite(t, 0)
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + s.redis.Addr() })
+	s.cron("b", notDue()).wantEnd(exit.OK, "")
+	wantPeer(t, a, exit.OK, "* * * idle", "jobs")
+	wantPeer(t, a, exit.OK, "suspended backup", "suspend", "backup")
+
+	s.cron("a", notDue()+"* * * * * unnamed\n", "--addr", "unix://"+a.Socket()).wantEnd(exit.Config, "*a.cron:4: *\n")
+	wantPeer(t, a, exit.Negative, "has errors on a, so some jobs do not run there", "alerts")
+	s.cron("a", notDue(), "--now", "backup").wantEnd(1, "")
+	wantPeer(t, a, exit.Negative, "`peer cron --now backup FILE`", "alerts", "-o", "json")
+}
+
+func TestRerunRefusesAnotherUserThanThisHostHasDeclared(t *testing.T) {
+	s := newCronSite(t, 0)
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + s.redis.Addr() })
+	crontab := api.Crontab{User: "shop", Jobs: []api.DeclaredJob{{Name: "backup", Schedule: "@daily", TimeZone: "UTC"}}}
+	if err := agentClient(t, a).DeclareCrontab(t.Context(), "file", crontab); err != nil {
+		t.Fatal(err)
+	}
+	s.cron("a", notDue(), "--now", "backup").wantEnd(exit.Refused, "*runs backup as the user shop*sudo -Hu shop peer cron --now backup *\n")
+	s.wantFile("ran", "")
+	s.cron("b", notDue(), "--now", "backup").wantEnd(1, "")
+	s.wantFile("ran", "secret-command\n")
+}
+
+func TestCronWithNothingDueIsSilentWhileRedisOrTheAgentIsDown(t *testing.T) {
+	s := newCronSite(t, 0)
+	s.cron("a", notDue(), "--redis", "redis://"+freeAddr()).wantEnd(exit.OK, "")
+	s.cron("a", notDue(), "--addr", "unix://"+s.home+"/none").wantEnd(exit.OK, "")
+}

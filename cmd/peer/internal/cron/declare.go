@@ -1,0 +1,105 @@
+package cron
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/user"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/crontab"
+	"github.com/peerhq/peer/cmd/peer/internal/locker"
+	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/app/declared"
+)
+
+// declareTimeout lets a call outlast a restart of the agent. After a longer outage, the next call declares the file.
+const declareTimeout = 5 * time.Second
+
+// declarations is the part of a locker.Locker that this file uses.
+type declarations interface {
+	DeclareCrontab(ctx context.Context, id string, crontab api.Crontab) error
+	Crontabs(ctx context.Context) (api.Crontabs, error)
+	Close() error
+}
+
+// fileID names the file at path without revealing the path.
+func fileID(path string) string {
+	absolute, _ := filepath.Abs(path) // without a working directory, the file cannot be read either
+	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(absolute)))
+}
+
+// Declare tells the cluster which jobs and mistakes this host finds in the file at path. connectWait returns the
+// --connect-wait of a job.
+func Declare(ctx context.Context, connector locker.Connector, path string, file crontab.File, connectWait func(crontab.Job) time.Duration) error {
+	declaration := api.Crontab{User: currentUser(), Jobs: []api.DeclaredJob{}, Mistakes: len(file.Mistakes)}
+	now := time.Now()
+	zones := map[string]string{} // by the CRON_TZ in force, because a look-up reads a file
+	for _, job := range file.Jobs {
+		expression := job.Schedule.Expression()
+		prefix := strings.TrimSuffix(job.Schedule.Cron(), expression)
+		if zones[prefix] == "" {
+			zones[prefix] = job.Schedule.ZoneName(now)
+		}
+		declaration.Jobs = append(declaration.Jobs, api.DeclaredJob{
+			Name: job.Name, Schedule: expression, TimeZone: zones[prefix], ConnectWaitMS: connectWait(job).Milliseconds(),
+		})
+	}
+	if len(file.Mistakes) > 0 {
+		declaration.FirstMistake = describeMistake(file.Mistakes[0])
+	}
+	ctx, cancel := context.WithTimeout(ctx, declareTimeout)
+	defer cancel()
+	store, err := openDeclarations(ctx, connector)
+	if err != nil {
+		return err
+	}
+	defer store.Close()
+	return store.DeclareCrontab(ctx, fileID(path), declaration)
+}
+
+func describeMistake(m crontab.Mistake) string {
+	text := output.Cell(m.Text)
+	if m.Line > 0 {
+		text = fmt.Sprintf("line %d: %s", m.Line, text)
+	}
+	return strings.ToValidUTF8(text[:min(len(text), declared.MaxText)], "")
+}
+
+// OtherUser returns the user for whom this host has declared the job name, unless that is the present one. It returns ""
+// if the declarations cannot be read, because the job then reports the outage.
+func OtherUser(ctx context.Context, connector locker.Connector, name string) (other string) {
+	ctx, cancel := context.WithTimeout(ctx, declareTimeout)
+	defer cancel()
+	store, err := openDeclarations(ctx, connector)
+	if err != nil {
+		return ""
+	}
+	defer store.Close()
+	list, _ := store.Crontabs(ctx)
+	for _, c := range list.Crontabs {
+		if !slices.ContainsFunc(c.Jobs, func(job api.DeclaredJob) bool { return job.Name == name }) {
+			continue
+		}
+		if c.User == currentUser() {
+			return ""
+		}
+		other = c.User
+	}
+	return other
+}
+
+// currentUser returns the name of this process's user, or its ID if it has none. It ignores USER, which sudo may keep.
+func currentUser() string {
+	uid := strconv.Itoa(os.Geteuid())
+	if u, err := user.LookupId(uid); err == nil {
+		return u.Username
+	}
+	return uid
+}

@@ -1,0 +1,203 @@
+package declared
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/alicebob/miniredis/v2"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// A fleet has hosts that share a Redis whose clock the test sets. Times are "DAY HH:MM" in January 2030, in UTC.
+type fleet struct {
+	*testing.T
+	redis *miniredis.Miniredis
+	hosts map[string]*lockclient.Client
+}
+
+func newFleet(t *testing.T) *fleet {
+	f := &fleet{t, miniredis.RunT(t), map[string]*lockclient.Client{}}
+	for _, node := range []string{"a", "b"} {
+		c, err := lockclient.Start(lockclient.Config{URL: "redis://" + f.redis.Addr(), Node: node})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { c.Close() })
+		f.hosts[node] = c
+	}
+	return f
+}
+
+func at(text string) time.Time {
+	t, err := time.Parse("2006-01-2 15:04", "2030-01-"+text)
+	if err != nil {
+		panic(err)
+	}
+	return t
+}
+
+// call declares a file on node at that time. Each job is "NAME HOUR", and runs daily.
+func (f *fleet) call(when, node string, jobs ...string) {
+	f.Helper()
+	f.redis.SetTime(at(when))
+	crontab := api.Crontab{User: "app"}
+	for _, job := range jobs {
+		name, hour, _ := strings.Cut(job, " ")
+		crontab.Jobs = append(crontab.Jobs, api.DeclaredJob{Name: name, Schedule: "0 " + hour + " * * *", TimeZone: "UTC"})
+	}
+	if err := Write(f.Context(), f.hosts[node], "file", crontab); err != nil {
+		f.Fatal(err)
+	}
+}
+
+func (f *fleet) state() State {
+	f.Helper()
+	state, err := new(Reader).Read(f.Context(), f.hosts["b"])
+	if err != nil {
+		f.Fatal(err)
+	}
+	return state
+}
+
+// wantDue checks when the job backup is due. lastRun is empty, or the time of a run by a daily schedule.
+func (f *fleet) wantDue(when, lastRun, want string) {
+	f.Helper()
+	var last lockclient.Run
+	var recorded Window
+	if lastRun != "" {
+		last.Started = at(lastRun).Add(time.Second)
+		due := at(lastRun).AddDate(0, 0, 1)
+		recorded = Window{due, due.Add(5 * time.Minute), fmt.Sprintf("0 %d * * *", due.Hour())}
+	}
+	got := "never"
+	if w := NextWindow(f.state().Periods()["backup"], last, recorded); !w.Due.IsZero() {
+		got = w.Due.Format("2 15:04")
+	}
+	if got != want {
+		f.Errorf("%s, the job is due at %s, want %s", when, got, want)
+	}
+}
+
+func TestNewJobIsDueAfterItsFirstDeclarationWhateverFollows(t *testing.T) {
+	f := newFleet(t)
+	f.call("1 12:00", "a", "backup 3")
+	f.wantDue("after one call", "", "2 03:00")
+	f.call("2 03:02", "a", "backup 3", "other 4")
+	f.wantDue("after an edit of another line", "", "2 03:00")
+	f.call("9 12:00", "b", "backup 3")
+	f.wantDue("after a week without calls, and a new host", "", "2 03:00")
+	f.call("9 12:01", "b", "backup 20")
+	f.call("9 12:01", "a", "backup 20")
+	f.wantDue("after an edit of the overdue job", "", "2 03:00")
+}
+
+func TestEditMovesADeadlineThatHasNotPassed(t *testing.T) {
+	f := newFleet(t)
+	f.call("1 02:59", "a", "backup 3")
+	f.call("2 02:00", "a", "backup 5")
+	f.wantDue("after an edit", "1 03:00", "2 05:00")
+	f.call("2 04:00", "a", "backup 7")
+	f.wantDue("after a second edit, beyond the first deadline", "1 03:00", "2 07:00")
+	f.call("2 04:30", "a", "backup 3")
+	f.wantDue("back at the first schedule", "1 03:00", "3 03:00")
+}
+
+func TestFirstDeclarationLeavesAJobOverdue(t *testing.T) {
+	f := newFleet(t)
+	f.call("2 04:00", "a", "backup 5")
+	f.wantDue("if it has missed its old time", "1 03:00", "2 03:00")
+	f.wantDue("if it has run at its old time", "2 03:00", "2 05:00")
+}
+
+func TestOldScheduleCountsOnlyWhileAHostCallsWithIt(t *testing.T) {
+	f := newFleet(t)
+	f.call("1 12:00", "a", "backup 3")
+	f.call("1 12:00", "b", "backup 3")
+	f.call("1 12:01", "a", "backup 5")
+	f.wantDue("while b has the old file", "1 03:00", "2 03:00")
+	f.call("1 12:10", "a", "backup 5")
+	f.wantDue("after b has died", "1 03:00", "2 05:00")
+	f.call("2 04:00", "a", "backup 5")
+	f.call("2 04:00", "b", "backup 3")
+	f.wantDue("after b has returned with the old file", "1 03:00", "2 05:00")
+}
+
+func TestJobThatLeavesTheFileIsJudgedByItsRuns(t *testing.T) {
+	f := newFleet(t)
+	f.call("1 02:00", "a", "backup 3", "other 4")
+	f.call("1 02:00", "b", "backup 3", "other 4")
+	f.call("1 02:30", "a", "other 4") // b is gone
+	f.wantDue("without a run", "", "never")
+	f.wantDue("after a run", "1 03:00", "2 03:00")
+}
+
+func TestForgottenJobReturnsOnlyIfItIsDeclaredAgain(t *testing.T) {
+	f := newFleet(t)
+	f.call("1 02:58", "a", "backup 3")
+	f.redis.SetTime(at("1 03:01"))
+	for _, want := range []bool{true, false} {
+		if was, err := Forget(t.Context(), f.hosts["b"], "backup"); was != want || err != nil {
+			t.Fatalf("Forget = %v, %v, want %v", was, err, want)
+		}
+	}
+	f.wantDue("once it is forgotten", "", "never")
+	f.call("1 03:02", "a", "backup 3")
+	f.wantDue("after the next call", "", "2 03:00")
+}
+
+func TestSchedulesDifferOnlyAfterAnHourOnLiveHosts(t *testing.T) {
+	f := newFleet(t)
+	variants := func() string {
+		s := f.state()
+		return fmt.Sprint(s.Variants("backup", s.Periods()["backup"], time.Hour))
+	}
+	for minute := 0; minute <= 60; minute += 4 {
+		when := at("1 12:00").Add(time.Duration(minute) * time.Minute).Format("2 15:04")
+		f.call(when, "a", "backup 3")
+		f.call(when, "b", "backup 5")
+		if got := variants(); minute < 60 && got != "[]" {
+			t.Fatalf("after %d minutes, the variants = %s, want none", minute, got)
+		}
+	}
+	if got, want := variants(), "[{0 3 * * * UTC [a]} {0 5 * * * UTC [b]}]"; got != want {
+		t.Errorf("after an hour, the variants = %s, want %s", got, want)
+	}
+	f.call("1 13:03", "a", "backup 3")
+	f.call("1 13:06", "a", "backup 3")
+	if got := variants(); got != "[]" {
+		t.Errorf("if b is down, the variants = %s, want none", got)
+	}
+}
+
+func TestDeclarationsAreBounded(t *testing.T) {
+	f := newFleet(t)
+	large := api.Crontab{Jobs: make([]api.DeclaredJob, MaxJobs)}
+	for edit := range 20 {
+		for i := range large.Jobs {
+			large.Jobs[i] = api.DeclaredJob{Name: fmt.Sprintf("%0500d-%d", edit, i), Schedule: "@daily", TimeZone: "UTC+01:00"}
+		}
+		f.redis.SetTime(at("1 12:00").Add(time.Duration(edit) * time.Minute))
+		if err := Write(t.Context(), f.hosts["a"], "file", large); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := f.state()
+	fields, _ := f.redis.HKeys("peer:crontabs:{v1}:texts")
+	if len(s.index.Spans) != 14 || len(fields) != 2*14 || len(s.Periods()) != MaxJobs {
+		t.Errorf("Redis has %d spans, %d fields and %d jobs; want the 14 texts that fit in 8 MiB, and the jobs of the newest",
+			len(s.index.Spans), len(fields), len(s.Periods()))
+	}
+	for what, crontab := range map[string]api.Crontab{
+		"too many jobs":       {Jobs: append(large.Jobs, large.Jobs[0])},
+		"a job without name":  {Jobs: []api.DeclaredJob{{}}},
+		"a user of two lines": {User: "a\nb"},
+	} {
+		if err := Write(t.Context(), f.hosts["a"], "file", crontab); err == nil {
+			t.Errorf("Write with %s = nil, want an error", what)
+		}
+	}
+}
