@@ -20,6 +20,9 @@ import (
 // callersEnv makes this program act as the Go callers of an agent.
 const callersEnv = "VERSUS_LOCK_CALLERS"
 
+// agentCallerCounts are the columns of the table of -agents.
+var agentCallerCounts = []int{1, 2, 4, 8, 64}
+
 // languages are the programs that take locks through an agent. For each line "CALLERS MILLISECONDS" of its
 // input, such a program runs that many callers with a lock each, and prints their pairs a second.
 var languages = []struct {
@@ -103,7 +106,7 @@ func compareAgents(ctx context.Context, s settings) error {
 		}
 	}
 	for round := range s.rounds {
-		for _, callers := range callerCounts {
+		for _, callers := range agentCallerCounts {
 			for _, r := range rows {
 				rate, err := r.rate(callers, s.slice)
 				if err != nil {
@@ -161,12 +164,12 @@ func startLanguages(ctx context.Context, socket, title string) (rows []*agentRow
 
 func printAgentRows(rows []*agentRow, md bool) {
 	lines := [][]string{{"callers"}}
-	for _, callers := range callerCounts {
+	for _, callers := range agentCallerCounts {
 		lines[0] = append(lines[0], fmt.Sprint(callers))
 	}
 	for _, r := range rows {
 		line := []string{r.title}
-		for _, callers := range callerCounts {
+		for _, callers := range agentCallerCounts {
 			line = append(line, r.rates[callers].cell(perSecond))
 		}
 		lines = append(lines, line)

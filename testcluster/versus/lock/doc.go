@@ -41,9 +41,11 @@
 //     after each pair, so that noise affects them equally. A cancelable context has
 //     its own rows, because a call must then be able to return before Redis
 //     responds;
-//   - local and lan: one client with 1 to 64 goroutines, each with a lock of its own
+//   - local and lan: one client with 1 to 256 goroutines, each with a lock of its own
 //     and a cancelable context. For lan, a proxy in this process adds 1 ms to each
 //     round trip. The products alternate four times for each figure;
+//   - sentinel: like local, but the server has two replicas and three Sentinels.
+//     Only ours waits until a replica has confirmed a grant;
 //   - contention: 64 clients on one lock. The index is Jain's, (Σx)²/(n·Σx²) of
 //     how often each got it: 1 is fair, 1/n is one client all the time. Round
 //     trips are what redis-server read from sockets (total_reads_processed);

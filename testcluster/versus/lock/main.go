@@ -156,6 +156,7 @@ type scenario struct {
 var scenarios = []scenario{
 	{"pairs", []string{"pair-p50", "pair-p99", "pair-ctx"}, pairs, time.Minute},
 	{"rates", rateRowIDs(), rates, 4 * time.Minute},
+	{"sentinel", []string{sentinelRow}, sentinelRates, 2 * time.Minute},
 	{"contention", []string{"jain", "trips", "calls"}, contention, 4 * time.Minute},
 	{"hand-over", []string{"hand-p50", "hand-p99", "hand-rate"}, handOver, 4 * time.Minute},
 	{"idle", []string{"idle", "idle-conns", "idle-one", "idle-one-conns"}, idle, time.Minute},

@@ -18,6 +18,8 @@ type product struct {
 	signals bool
 	open    func(addr string, ttl time.Duration) (client, error)
 	asIs    func(addr string, ttl time.Duration) (client, error) // like open, but keeps a default that open overrides
+	// openSentinels is set if the library treats a primary under Sentinel differently from a single server.
+	openSentinels func(addrs []string) (client, error)
 }
 
 // client is one user of a Redis, with connections of its own.
@@ -37,8 +39,8 @@ type hold struct {
 
 // products in the order of the columns.
 var products = []product{
-	{name: ours, module: "github.com/peerhq/peer", sends: []string{"evalsha", "eval", "ping", "info"}, signals: true, open: openOurs},
-	{name: "ours-own", module: "github.com/peerhq/peer", sends: []string{"evalsha", "eval", "ping", "info"}, signals: true, open: openOursOwn},
+	{name: ours, module: "github.com/peerhq/peer", sends: []string{"evalsha", "eval", "ping", "info"}, signals: true, open: openOurs, openSentinels: openOursWithSentinels},
+	{name: "ours-own", module: "github.com/peerhq/peer", sends: []string{"evalsha", "eval", "ping", "info"}, signals: true, open: openOursOwn, openSentinels: openOursOwnWithSentinels},
 	{name: "redsync", module: "github.com/go-redsync/redsync/v4", sends: []string{"set", "evalsha", "eval"}, open: openRedsync},
 	{name: "redislock", module: "github.com/bsm/redislock", sends: []string{"evalsha", "eval"}, open: openRedislock},
 	{name: "rueidislock", module: "github.com/redis/rueidis", sends: []string{"evalsha", "eval", "ping"}, signals: true, open: openRueidislock, asIs: openRueidislockAsIs},

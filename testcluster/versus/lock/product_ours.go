@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -17,7 +18,15 @@ type oursClient struct {
 }
 
 func openOurs(addr string, ttl time.Duration) (client, error) {
-	c, err := lockclient.Start(lockclient.Config{URL: "redis://" + addr, TTL: ttl})
+	return openOursAt("redis://"+addr, ttl)
+}
+
+func openOursWithSentinels(addrs []string) (client, error) {
+	return openOursAt("redis+sentinel://"+strings.Join(addrs, ",")+"/"+primaryName, 0)
+}
+
+func openOursAt(url string, ttl time.Duration) (client, error) {
+	c, err := lockclient.Start(lockclient.Config{URL: url, TTL: ttl})
 	if err != nil {
 		return nil, err
 	}
@@ -26,7 +35,14 @@ func openOurs(addr string, ttl time.Duration) (client, error) {
 
 // openOursOwn is like openOurs, but passes in a go-redis client, as the other libraries require.
 func openOursOwn(addr string, ttl time.Duration) (client, error) {
-	rdb := redis.NewClient(&redis.Options{Addr: addr})
+	return openOursOver(goRedis(addr), ttl)
+}
+
+func openOursOwnWithSentinels(addrs []string) (client, error) {
+	return openOursOver(redis.NewFailoverClient(&redis.FailoverOptions{MasterName: primaryName, SentinelAddrs: addrs}), 0)
+}
+
+func openOursOver(rdb *redis.Client, ttl time.Duration) (client, error) {
 	c, err := lockclient.Start(lockclient.Config{Redis: rdb, TTL: ttl})
 	if err != nil {
 		rdb.Close()

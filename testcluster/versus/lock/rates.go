@@ -12,7 +12,7 @@ import (
 )
 
 // callerCounts are the numbers of concurrent callers in the rows of rates.
-var callerCounts = []int{1, 2, 4, 8, 64}
+var callerCounts = []int{1, 2, 4, 8, 64, 256}
 
 // A distance is how far away Redis is in a row of rates.
 type distance struct {
@@ -92,24 +92,32 @@ func ratesAt(ctx context.Context, l *lab, d distance) error {
 		if !l.wants(d.rowID(callers)) {
 			continue
 		}
-		sums := map[string]float64{}
-		for turn := range 1 + rateTurns {
-			err := l.inTurn(func(p product) error {
-				rate, err := pairsPerSecond(callers, l.slice/rateTurns, func(caller string) error {
-					return clients[p.name].pair(ctx, p.name+caller)
-				})
-				if turn > 0 { // the first turn opens the connections
-					sums[p.name] += rate
-				}
-				return err
+		if err := l.compareRates(ctx, d.rowID(callers), callers, clients); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// compareRates reports the pairs a second of each product's client in the row id.
+func (l *lab) compareRates(ctx context.Context, id string, callers int, clients map[string]client) error {
+	sums := map[string]float64{}
+	for turn := range 1 + rateTurns {
+		err := l.inTurn(func(p product) error {
+			rate, err := pairsPerSecond(callers, l.slice/rateTurns, func(caller string) error {
+				return clients[p.name].pair(ctx, p.name+caller)
 			})
-			if err != nil {
-				return err
+			if turn > 0 { // the first turn opens the connections
+				sums[p.name] += rate
 			}
+			return err
+		})
+		if err != nil {
+			return err
 		}
-		for _, p := range l.products {
-			l.report(d.rowID(callers), p, sums[p.name]/rateTurns)
-		}
+	}
+	for _, p := range l.products {
+		l.report(id, p, sums[p.name]/rateTurns)
 	}
 	return nil
 }

@@ -29,6 +29,7 @@ type row struct {
 
 // rows are the lines of the table, in its order.
 var rows = append(rateRows(), []row{
+	{sentinelRow, "Sentinel on loopback, 64 callers", perSecond},
 	{"pair-p50", "acquire + release of a free lock, p50", micros},
 	{"pair-p99", "the same, p99", micros},
 	{"pair-ctx", "the same, p50, under a context that can end", micros},

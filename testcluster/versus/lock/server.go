@@ -26,21 +26,27 @@ type server struct {
 	admin *redis.Client // has one connection, so that those of the products can be counted
 }
 
-// startServer starts one on a loopback port that is free. The port may be taken
-// between the look and the start: then another one is tried.
+// startServer starts one that grants our locks at once.
 func startServer(ctx context.Context) (*server, error) {
+	s, err := startConfigured(ctx, "repl-diskless-sync-delay 0")
+	if err != nil {
+		return nil, err
+	}
+	return s, s.takeFirstLock(ctx)
+}
+
+// startConfigured starts one with this configuration file and these arguments, on a loopback port that
+// is free. The port may be taken between the look and the start: then another one is tried.
+func startConfigured(ctx context.Context, config string, args ...string) (s *server, err error) {
 	if _, err := exec.LookPath("redis-server"); err != nil {
 		return nil, fmt.Errorf("no redis-server on the PATH: install redis to measure locks: %w", err)
 	}
-	var last error
 	for range 3 {
-		s, err := tryServer(ctx)
-		if err == nil {
-			return s, s.takeFirstLock(ctx)
+		if s, err = tryServer(ctx, config, args); err == nil {
+			break
 		}
-		last = err
 	}
-	return nil, last
+	return s, err
 }
 
 // takeFirstLock keeps the three seconds of our first lock in a new Redis out of the measurements.
@@ -53,7 +59,7 @@ func (s *server) takeFirstLock(ctx context.Context) error {
 	return c.pair(ctx, "first")
 }
 
-func tryServer(ctx context.Context) (*server, error) {
+func tryServer(ctx context.Context, config string, args []string) (*server, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("find a port: %w", err)
@@ -70,7 +76,12 @@ func tryServer(ctx context.Context) (*server, error) {
 		return nil, fmt.Errorf("make log: %w", err)
 	}
 	defer log.Close()
-	cmd := exec.Command("redis-server", "--port", port, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--dir", dir)
+	file := filepath.Join(dir, "redis.conf")
+	config = fmt.Sprintf("port %s\nbind 127.0.0.1\nsave \"\"\ndir %q\n%s\n", port, dir, config)
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
+		return nil, fmt.Errorf("write the configuration: %w", err)
+	}
+	cmd := exec.Command("redis-server", append([]string{file}, args...)...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} // however this ends
 	if err := cmd.Start(); err != nil {
