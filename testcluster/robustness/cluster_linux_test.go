@@ -27,11 +27,12 @@ const leaderPort, shardPort = 5432, 9000
 // A cluster is three hosts that run Redis, Sentinel, an agent and the work.
 type cluster struct {
 	*recorder
-	lan    *redishosts.Cluster
-	hosts  []*host
-	isLone bool
-	ctx    context.Context
-	tasks  sync.WaitGroup
+	lan      *redishosts.Cluster
+	hosts    []*host
+	isLone   bool
+	hasCrowd bool
+	ctx      context.Context
+	tasks    sync.WaitGroup
 }
 
 // startCluster returns once the work is running. r decides which of it goes through the agents.
@@ -39,7 +40,9 @@ func startCluster(t *testing.T, plan Plan, r *rand.Rand) *cluster {
 	lan := redishosts.New(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &cluster{recorder: newRecorder(t), lan: lan, isLone: plan.Lone, ctx: ctx}
-	witness := filepath.Join(t.TempDir(), "witness")
+	c.hasCrowd = !plan.TwoHolders && !plan.AgentOnly
+	programs := t.TempDir()
+	witness := filepath.Join(programs, "witness")
 	t.Cleanup(func() {
 		cancel()
 		for _, h := range c.hosts {
@@ -47,8 +50,8 @@ func startCluster(t *testing.T, plan Plan, r *rand.Rand) *cluster {
 		}
 		c.tasks.Wait()
 	})
-	if out, err := exec.Command("go", "build", "-o", witness, "./witness").CombinedOutput(); err != nil {
-		t.Fatalf("build the witness: %v\n%s", err, out)
+	if out, err := exec.Command("go", "build", "-o", programs, "./witness", "./crowd").CombinedOutput(); err != nil {
+		t.Fatalf("build the witnesses: %v\n%s", err, out)
 	}
 	for _, h := range lan.Hosts {
 		c.hosts = append(c.hosts, &host{Host: h, recorder: c.recorder, ctx: ctx, tasks: &c.tasks, disabled: map[string]int{}})
@@ -61,6 +64,9 @@ func startCluster(t *testing.T, plan Plan, r *rand.Rand) *cluster {
 	for _, h := range c.hosts {
 		c.startAgent(h, plan)
 		c.startWork(h, witness, plan, r)
+		if c.hasCrowd {
+			c.startCrowd(h, filepath.Join(programs, "crowd"))
+		}
 	}
 	c.tasks.Go(c.observe)
 	// Each host must win the polled lock once. That is left to chance, and one minute is not always enough.
@@ -158,6 +164,14 @@ func (c *cluster) startWork(h *host, witness string, plan Plan, r *rand.Rand) {
 	h.supervise(unit{
 		name: Node, args: []string{"node", "testdata/holder.cjs", c.dir, h.Name, fmt.Sprint(TTL.Milliseconds())}, env: []string{viaAgent},
 	}, every(time.Second))
+}
+
+func (c *cluster) startCrowd(h *host, program string) {
+	url := c.lan.URL()
+	if c.isLone {
+		url = "redis://" + c.hosts[0].IP
+	}
+	h.supervise(unit{name: Crowd, args: []string{program, c.dir, h.Name, url, h.Path("redis.key"), TTL.String()}}, every(time.Second))
 }
 
 // startScheduledJobs starts each job at its next turn, and records the warnings of h's agent.

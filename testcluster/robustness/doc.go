@@ -33,6 +33,7 @@ const (
 	Node      = "node"
 	Job       = "job"
 	Private   = "private" // the lock private/HOST, which only that host asks for, through its agent
+	Crowd     = "crowd"   // many callers in one program, whose calls fill batches; it checks its locks itself
 )
 
 // SemaphoreSlots is the number of holders that the semaphore allows.

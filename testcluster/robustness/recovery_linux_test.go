@@ -28,7 +28,7 @@ func (c *cluster) checkRecovery() History {
 	}
 	need(workBound, time.Second, func() string { return c.idleWork(healed) })
 	samples := c.snapshot().Samples // a gap no longer counts once nobody asks for the lock
-	c.stopWork(Queued, Polled, Semaphore, Private, Python, Node)
+	c.stopWork(Queued, Polled, Semaphore, Private, Python, Node, Crowd)
 	need(viewBound, 3*time.Second, c.wrongView)
 	c.stopWork(Job, Leader, Shards)
 	for _, job := range ScheduledJobs {
@@ -76,6 +76,9 @@ func (c *cluster) idleWork(since time.Duration) string {
 	for _, host := range Hosts {
 		for _, lock := range []string{Queued, Polled, Semaphore, Python, Node, Private + "/" + host} {
 			idle[lock+" on "+host] = true
+		}
+		if c.hasCrowd {
+			idle[Crowd+"/"+host] = true
 		}
 	}
 	for _, hold := range c.snapshot().Holds {
