@@ -32,9 +32,20 @@ from_debian() {
 	echo "installed ${missing[*]}"
 }
 
+# drop_outdated FOLDER PACKAGE[=VERSION]... removes a conda folder of the cache that lacks one of these versions.
+drop_outdated() {
+	local prefix=$cache/$1 package
+	shift
+	for package; do
+		[[ $package != *=* ]] || compgen -G "$prefix/conda-meta/${package/=/-}[.-]*" >/dev/null || rm -rf "$prefix"
+	done
+	hash -r
+}
+
 # from_conda FOLDER PROGRAM[=VERSION]... installs programs that Debian lacks, into a folder of the cache.
 from_conda() {
 	local prefix=$cache/$1 program
+	drop_outdated "$@"
 	shift
 	for program; do
 		command -v "${program%=*}" >/dev/null && continue
@@ -48,6 +59,18 @@ from_conda() {
 	done
 }
 
+# from_npm FOLDER PACKAGE@VERSION... installs packages into a folder of the cache, unless it has these versions.
+from_npm() {
+	local prefix=$cache/$1 package
+	shift
+	for package; do
+		grep -qs "\"version\": \"${package##*@}[.\"]" "$prefix/node_modules/${package%@*}/package.json" && continue
+		rm -rf "$prefix"
+		timeout 600 npm install --silent --ignore-scripts --prefix "$prefix" "$@"
+		return
+	done
+}
+
 install_programs() {
 	from_debian redis-server:redis-server ip:iproute2 iptables:iptables nft:nftables gcc:gcc \
 		curl:curl jq:jq python3:python3 flock:util-linux haproxy:haproxy \
@@ -55,9 +78,9 @@ install_programs() {
 		/usr/share/doc/python3-venv:python3-venv /usr/share/doc/python3-wheel-whl:python3-wheel-whl \
 		/usr/share/doc/python3-fastapi:python3-fastapi /usr/share/doc/python3-httpx:python3-httpx
 	from_conda peer-ci-ruff "ruff=$ruff_version"
+	drop_outdated peer-ci-node nodejs=26
 	command -v node >/dev/null || from_conda peer-ci-node nodejs=26 # Debian's is too old
-	grep -qs '"version": "26' "$node_linters/@types/node/package.json" || timeout 300 npm install --silent --ignore-scripts --prefix "${node_linters%/*}" \
-		eslint@10.17 @eslint/js@10.0 globals@17 typescript@7.1 @types/node@26 @types/express@5.0
+	from_npm peer-ci-eslint eslint@10.17 @eslint/js@10.0 globals@17 typescript@7.1 @types/node@26 @types/express@5.0
 	[ "$1" = full ] || return 0
 	from_debian /usr/share/doc/postgresql:postgresql mariadbd:mariadb-server supervisord:supervisor cron:cron logger:bsdutils php:php-cli \
 		/usr/share/doc/php-curl:php-curl /usr/share/doc/python3-psycopg2:python3-psycopg2 /usr/share/doc/python3-pymysql:python3-pymysql
@@ -79,8 +102,7 @@ install_programs() {
 		mkdir -p "$cache/peer-ci/bin"
 		ln -sf "$cache/peer-ci-redis6/bin/redis-server" "$cache/peer-ci/bin/redis6-server"
 	fi
-	[ -d "$NODE_PATH/vitest" ] || timeout 600 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-npm" \
-		ajv@8.21.0 consul@2.0.1 express@5.1.0 jest@30.2.0 jest-environment-jsdom@30.2.0 msw@2.15.0 nock@14.0.17 pm2@6.0.13 vitest@3.2.4
-	[ -d "$cache/peer-ci-next/node_modules/next" ] || timeout 600 npm install --silent --ignore-scripts --prefix "$cache/peer-ci-next" \
-		next@16.5.3 react@19.3.1 react-dom@19.3.1
+	from_npm peer-ci-npm ajv@8.21.0 consul@2.0.1 express@5.3.0 jest@30.5.2 jest-environment-jsdom@30.5.2 \
+		msw@3.0.13 nock@15.0.7 pm2@7.1.5 vitest@5.1.2
+	from_npm peer-ci-next next@16.5.3 react@19.3.1 react-dom@19.3.1
 }
