@@ -10,8 +10,8 @@ tool (
 )
 
 require (
-	github.com/chromedp/cdproto v0.162.8
-	github.com/chromedp/chromedp v0.25.0
+	github.com/chromedp/cdproto v0.162.10
+	github.com/chromedp/chromedp v0.25.2
 	github.com/go-faster/jx v1.2.0
 	github.com/oapi-codegen/runtime v1.11.1
 	github.com/ogen-go/ogen v1.27.0
