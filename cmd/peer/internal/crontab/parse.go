@@ -58,8 +58,8 @@ var markerPattern = regexp.MustCompile(`^(?i)#[\s\p{Zs}]*peer[\s\p{Zs}]*:`)
 func (p *parser) parseLine(line string) {
 	switch {
 	case strings.TrimSpace(line) == "":
-	case line[0] == '#' && strings.Contains(line, "\r"):
-		p.report("the comment contains a carriage return, which hides the text after it", "save the file with Unix or Windows line endings")
+	case strings.Contains(line, "\r") && (line[0] == '#' || isAssignment(line)):
+		p.report("the line contains a carriage return, which does not end it", "save the file with Unix or Windows line endings")
 	case line[0] == '#':
 		if start := markerPattern.FindString(line); start != "" {
 			p.parseMarker(strings.Fields(line[len(start):]))

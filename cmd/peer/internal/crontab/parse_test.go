@@ -14,6 +14,7 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/environ"
 	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 
 // testHost has the user root, and knows only the flag --attempts.
@@ -153,7 +154,8 @@ var mistakeCases = []struct{ text, want string }{
 	{"# peer: a\n0 3 * * * /usr/bin/peer job a -- true", "f:4: the line runs `peer job`"},
 	{"# peer: a\n0 3 * * * a\x00b", "f:4: the line contains a NUL byte"},
 	{"# peer: a\n0 3 * * * " + strings.Repeat("x", MaxLine), "f:4: the line is longer than 64 KiB"},
-	{"# Jobs\r# peer: a\r0 3 * * * true", "f:3: the comment contains a carriage return"},
+	{"# Jobs\r# peer: a\r0 3 * * * true", "f:3: the line contains a carriage return"},
+	{"A=1\r# peer: a\r0 3 * * * true", "f:3: the line contains a carriage return"},
 	{"export A=1", "f:3: a crontab has no `export`; write A=VALUE"},
 	{`A="x" # why`, "f:3: the value of A does not end with its closing quote"},
 	{"DIR='/tmp\n# peer: a\n@daily rm -r ${DIR}/x", "f:3: the value of DIR|f:5: the job does not run, because it needs DIR; correct line 3"},
@@ -229,7 +231,8 @@ func TestFileBeyondALimitIsRefused(t *testing.T) {
 }
 
 // No line is lost in silence, each job can be handed to `peer job`, and Windows line endings change nothing.
-func FuzzParse(f *testing.F) {
+func FuzzCrontab(f *testing.F) {
+	seeds.Add(f)
 	f.Add(sample)
 	for _, c := range mistakeCases {
 		f.Add(c.text[:min(len(c.text), 200)])
