@@ -14,6 +14,12 @@ type Alerts interface {
 	UpdateAlertLog(ctx context.Context, name string, u api.AlertLogUpdate) error
 }
 
+const (
+	alertLogRoute = "PUT /v1/alerts/{name}"
+	// maxAlertLogBody fits about 10,000 problems with ordinary names.
+	maxAlertLogBody = 4 << 20
+)
+
 // alertsAPI serves /v1/alerts.
 type alertsAPI struct{ alerts Alerts }
 

@@ -48,8 +48,11 @@ func (ro *router) routeOf(r *http.Request) httpserver.Route {
 	if !isCleanPath(r.URL) {
 		rt.Level = min(rt.Level, access.Read) // the request will get a 404
 	}
-	if pattern == answerRoute {
+	switch pattern {
+	case answerRoute:
 		rt.MaxBody = maxAnswerBody
+	case alertLogRoute:
+		rt.MaxBody = maxAlertLogBody
 	}
 	if pattern == declareRoute {
 		rt.MaxBody = declared.MaxSize

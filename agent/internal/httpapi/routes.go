@@ -116,7 +116,7 @@ func routes(a Agent, pages *web.Pages, metrics *metricsAPI, log hclog.Logger) []
 		{"POST /v1/suspensions/{name}/skip", access.Use, nil, suspended.skip},
 		{"GET /v1/alerts", access.Read, nil, alerts.list},
 		{"GET /v1/alerts/{name}", access.Operate, nil, alerts.getLog},
-		{"PUT /v1/alerts/{name}", access.Operate, nil, alerts.putLog},
+		{alertLogRoute, access.Operate, nil, alerts.putLog},
 		{eventsRoute, access.Read, []string{"since", "handle", "handler"}, events.subscribe},
 		{"POST /v1/events", access.Operate, nil, events.send},
 		{"POST /v1/events/wait", access.Operate, nil, events.sendAndWait},

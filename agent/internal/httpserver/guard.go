@@ -40,7 +40,7 @@ func (s *Server) handle(w http.ResponseWriter, r *http.Request) {
 	var err error
 	if r.ContentLength != 0 {
 		c.endRequest() // until the body has arrived, the connection is idle and may be evicted
-		body, err = s.bufferBody(rec, r, cmp.Or(rt.MaxBody, maxBody))
+		body, err = s.bufferBody(rec, r, s.bodyLimit(r, rt, c))
 		if err == nil {
 			open = c.beginRequest()
 		} else {
@@ -187,15 +187,25 @@ func (s *Server) readBody(r *http.Request, body io.Reader) ([]byte, error) {
 	return append(head, rest...), err
 }
 
+// bodyLimit returns how many bytes of r may be buffered. Only an operator gets the higher limit of a route for operators.
+func (s *Server) bodyLimit(r *http.Request, rt Route, c *Conn) int64 {
+	if rt.MaxBody == 0 || rt.Level == access.Operate && !s.callerOf(c, s.tokenOf(r)).IsOperator() {
+		return maxBody
+	}
+	return rt.MaxBody
+}
+
 // userOf returns the user to charge for what c uses before its request is authorized.
-func (s *Server) userOf(c *Conn, token string) access.User {
+func (s *Server) userOf(c *Conn, token string) access.User { return s.callerOf(c, token).User() }
+
+func (s *Server) callerOf(c *Conn, token string) access.Caller {
 	p := s.policy.Load()
 	caller := c.caller
 	caller.Level = p.access.LevelOf(caller)
 	if p.isToken(token) {
 		caller.Level = access.Operate
 	}
-	return caller.User()
+	return caller
 }
 
 // tokenOf returns the token that r carries, or "". It may be a bearer token, the password of
