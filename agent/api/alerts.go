@@ -19,10 +19,17 @@ type Alerts struct {
 	// Suspended has the keys of the elections and services that have no problem because they are suspended.
 	Suspended []string `json:"suspended,omitempty"`
 	HasRedis  bool     `json:"has_redis"`
+	// FirstHand has the keys of the problems that this agent can vouch for although it sees too few members, such as
+	// a service whose instance on this host is critical.
+	FirstHand []string `json:"first_hand,omitempty"`
+	// Degraded and Suspensions are those of the status.
+	Degraded    []DegradedService `json:"degraded,omitempty"`
+	Suspensions []Suspension      `json:"suspensions,omitempty"`
 }
 
-// AlertLogVersion is the format of an AlertLog in Redis.
-const AlertLogVersion = 1
+// AlertLogVersion is the format of an AlertLog in Redis. Version 1 lacks Untold, Ended, and the optional fields of a
+// ToldAlert. A host that writes version 1 drops them.
+const AlertLogVersion = 2
 
 // AlertLog is what `peer alerts NAME` has told its recipient. It answers GET /v1/alerts/{name}, where it is empty
 // if Redis has none.
@@ -33,6 +40,10 @@ type AlertLog struct {
 	// LossTold is set once the recipient knows that the log before this one was lost.
 	LossTold bool        `json:"loss_told,omitempty"`
 	Open     []ToldAlert `json:"open,omitempty"`
+	// Untold has the problems whose message could not be sent. Their Told is when that was first tried.
+	Untold []ToldAlert `json:"untold,omitempty"`
+	// Ended has the times at which problems have ended within the last hour, by their keys.
+	Ended map[string]time.Time `json:"ended,omitempty"`
 }
 
 // ToldAlert is a problem whose end has not been told yet.
@@ -41,9 +52,16 @@ type ToldAlert struct {
 	Kind    SubjectKind `json:"kind"`
 	Subject string      `json:"subject"`
 	Text    string      `json:"text"`
-	Since   time.Time   `json:"since"` // when it was first told
+	Since   time.Time   `json:"since"` // when it was found, or last came back
 	Told    time.Time   `json:"told"`  // when it was last told
 	By      string      `json:"by"`    // the member that last told it
+
+	Codes      []string `json:"codes,omitempty"`       // the faults that the recipient knows of, the newest last
+	Fix        string   `json:"fix,omitempty"`         // kept only while it is untold
+	InRotation int      `json:"in_rotation,omitempty"` // the instances that a service had left
+	// Flaps is set if it began within an hour of its previous end. HealthySince then says since when it seems to be over.
+	Flaps        bool      `json:"flaps,omitempty"`
+	HealthySince time.Time `json:"healthy_since,omitzero"`
 }
 
 // AlertLogUpdate is the body of PUT /v1/alerts/{name}.

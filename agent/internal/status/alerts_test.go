@@ -2,12 +2,15 @@ package status
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/catalog"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 func TestAlertsSayWhatThisAgentCannotJudge(t *testing.T) {
@@ -37,5 +40,33 @@ func TestAlertsSayWhatThisAgentCannotJudge(t *testing.T) {
 		if got := fmt.Sprint(keys, a.Unknown, a.Rebooting); got != tt.want {
 			t.Errorf("%s: got %s, want %s", name, got, tt.want)
 		}
+	}
+}
+
+func TestMinorityVouchesOnlyForWhatItKnowsFirstHand(t *testing.T) {
+	self := asSelf(memberInState("a", cluster.Alive, ""))
+	self.Services = []cluster.Service{{Name: "own", Health: "critical"}, {Name: "drained", Health: "critical", Draining: true}}
+	var s api.Status
+	s.Node.Name = "a"
+	s.Elections.Stalled = []api.StalledElection{
+		{Name: "crashes", Candidates: []api.StalledCandidate{{Node: "a", Ineligible: api.IneligibleFailing}}},
+		{Name: "elsewhere", Candidates: []api.StalledCandidate{{Node: "a"}}},
+	}
+	for _, fault := range [][2]string{
+		{warning.ServiceDown, "own"},
+		{warning.ServiceDown, "drained"},
+		{warning.ServiceDown, "theirs"},
+		{warning.ElectionStalled, "crashes"},
+		{warning.ElectionStalled, "elsewhere"},
+		{warning.ElectionFailing, "recorded"},
+		{warning.RedisPassword, warning.RedisPassword},
+		{warning.CutOff, warning.CutOff},
+		{warning.Failed, "b"},
+	} {
+		s.Verdict.Problems = append(s.Verdict.Problems, describe.Raise(fault[0], fault[1], "text", "fix"))
+	}
+	got := Alerts(s, Inputs{Now: noon, Self: self, View: &cluster.View{Members: []cluster.Member{self}}}).FirstHand
+	if want := []string{"service/own", "election/crashes", "election/recorded", "warning/redis_password"}; !slices.Equal(got, want) {
+		t.Errorf("first-hand problems = %q, want %q", got, want)
 	}
 }

@@ -1,7 +1,9 @@
 package commandtest
 
 import (
+	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -13,8 +15,10 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/agent"
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/internal/testkit/testenv"
@@ -85,7 +89,7 @@ func TestHostsThatStartTheCronLineTogetherTellAFailureAndItsEndOnce(t *testing.T
 	broken.Args[1] = "alerts"
 	broken.Env = append(broken.Env, "XDG_STATE_HOME="+t.TempDir())
 	wantExit(t, "with a broken mailer", broken.start(), 7, "")
-	expect("after a failure", "", `PROBLEM job/backup: the job backup has failed.*\n`)
+	expect("after a failure", "", `PROBLEM job/backup: the job backup has failed.*; fix: .+\n`)
 	expect("a minute later", "", "")
 	runJob("true")
 	expect("after a success", "", `RESOLVED job/backup: the job backup has succeeded.*\n`)
@@ -134,19 +138,24 @@ func TestChatScriptKeepsTheMessageAsTextAndFailsIfItIsRefused(t *testing.T) {
 	t.Parallel()
 	requireTool(t, "jq")
 	requireTool(t, "curl")
-	bodies := make(chan []byte, 2)
+	bodies := make(chan []byte, 4)
 	chat := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		bodies <- body
-		if r.URL.Path != "/secret" {
+		switch r.URL.Path {
+		case "/secret":
+		case "/moved":
+			http.Redirect(w, r, "/secret", http.StatusFound)
+		default:
 			w.WriteHeader(http.StatusNotFound)
 		}
 	}))
 	defer chat.Close()
+	message := "PROBLEM job/\"$(id)\\n: <!channel> & 100%\nSTILL job/b\n"
 	post := func(path string) error {
 		settings := putFile(t, t.TempDir(), "chat.curl", `url = "`+chat.URL+path+"\"\nnoproxy = \"*\"\n")
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", monitoringBlock(t, "curl", "/etc/peer/chat.curl", settings))
-		cmd.Stdin = strings.NewReader("PROBLEM job/\"$(id)\\n: <!channel> & 100%\nSTILL job/b\n")
+		cmd.Stdin = strings.NewReader(message)
 		return cmd.Run()
 	}
 	if err := post("/secret"); err != nil {
@@ -157,7 +166,54 @@ func TestChatScriptKeepsTheMessageAsTextAndFailsIfItIsRefused(t *testing.T) {
 	if err := json.Unmarshal(<-bodies, &got); err != nil || got.Text != want {
 		t.Errorf("the chat got %q, %v, want %q", got.Text, err, want)
 	}
-	if post("/revoked") == nil {
-		t.Error("the script succeeds although the chat has refused the message")
+	line := "PROBLEM " + strings.Repeat("ü", 91) + "\n"
+	message = strings.Repeat(line, 30)
+	if err := post("/secret"); err != nil {
+		t.Fatal(err)
+	}
+	if err := json.Unmarshal(<-bodies, &got); err != nil || got.Text != strings.Repeat(line, 19)+"Lines left out: 11" {
+		t.Errorf("the chat got %q, %v, want 19 of 30 lines of 100 characters, and the number of the others", got.Text, err)
+	}
+	for _, path := range []string{"/revoked", "/moved"} {
+		if post(path) == nil {
+			t.Errorf("the script succeeds although the chat at %s has not accepted the message", path)
+		}
+	}
+}
+
+func TestAlertsTestFailsIfTheCommandPrompts(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	cmd := exec.Command("peer", "alerts", "--test", "--addr", "unix://"+startAgent(t, "a", func(*agent.Config) {}).Socket(), "ops", "--", "sh", "-c", "read password </dev/tty")
+	cmd.Env = peerLock(t, nil).Env
+	openTerminal(t, cmd).expect("sh failed")
+}
+
+// The log of this many problems exceeds the size of an ordinary request.
+func TestThousandProblemsAreToldOnce(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + testredis.StartAny(t).Addr() })
+	client, err := api.NewClient("unix://" + a.Socket())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	log := api.AlertLog{ID: "x"}
+	for i := range 1000 {
+		name := fmt.Sprint("shop-of-tenant-", i)
+		log.Untold = append(log.Untold, api.ToldAlert{Key: "service/" + name, Kind: api.SubjectService, Subject: name, Text: strings.Repeat("text ", 40), By: "a"})
+	}
+	err = client.Do(t.Context(), api.AlertsLock("ops"), api.LockOptions{Wait: time.Minute, Role: api.RoleRecord}, func(ctx context.Context, fence uint64) error {
+		return client.UpdateAlertLog(ctx, "ops", api.AlertLogUpdate{Fence: fence, Log: log})
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	root := cronRoot(t)
+	for _, want := range []int{1000, 0} {
+		if mail := cronAlerts(t, root, "unix://"+a.Socket(), "--after=0s"); strings.Count(mail, "PROBLEM service/") != want || strings.Contains(mail, "peer:") {
+			t.Errorf("cron mails %d problems, want %d: %.300s", strings.Count(mail, "PROBLEM service/"), want, mail)
+		}
 	}
 }

@@ -19,7 +19,7 @@ func helpPages(t *testing.T) map[string]string {
 	for all := cli.App().Commands; len(all) > 0; all = append(all[1:], all[0].Subcommands...) {
 		words := strings.Fields(all[0].FullName())
 		args := append([]string{"help"}, words[1:]...)
-		if name := all[0].FullName(); name == "peer redis" || name == "peer alerts" { // peer help shows their pages of the manual
+		if name := all[0].FullName(); name == "peer redis" || name == "peer alerts" || name == "peer cron" { // peer help shows their pages of the manual
 			args = []string{words[1], "--help"}
 		}
 		_, pages[strings.Join(words, "-")], _ = runInProcess(t, nil, args...)

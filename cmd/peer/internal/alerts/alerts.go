@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/retry"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 const (
@@ -29,6 +29,9 @@ type Agent interface {
 	AlertLog(ctx context.Context, name string) (api.AlertLog, error)
 	UpdateAlertLog(ctx context.Context, name string, u api.AlertLogUpdate) error
 	Jobs(ctx context.Context) (api.Jobs, error)
+	JobState(ctx context.Context, name string) (api.JobState, error)
+	Services(ctx context.Context, q api.ServicesQuery) (api.Services, error)
+	Shards(ctx context.Context) (api.Shards, error)
 	Do(ctx context.Context, name string, o api.LockOptions, f func(ctx context.Context, fence uint64) error) error
 }
 
@@ -39,9 +42,9 @@ type Config struct {
 	After  time.Duration
 	Remind time.Duration
 	Agent  Agent
-	File   *File
+	File   Store
 	// Send delivers a message, and returns nil only if it has succeeded.
-	Send func(message string) error
+	Send func(Message) error
 }
 
 // A look is what one reading of the agent and of both logs has found.
@@ -107,27 +110,43 @@ func (c Config) lookAgain(ctx context.Context, earlier []change) (look, error) {
 	return l, err
 }
 
-// tell sends the changes of l, and then logs them. fence is 0 unless the caller holds the recipient's lock.
+// tell sends the changes of l, and then logs what has become of them. fence is 0 unless the caller holds the recipient's lock.
 func (c Config) tell(ctx context.Context, l look, fence uint64) (hostLog, error) {
-	if changes := slices.Concat(l.local, l.shared); len(changes) > 0 {
-		var message strings.Builder
-		for _, change := range changes {
-			fmt.Fprintln(&message, change)
-		}
-		if err := c.Send(message.String()); err != nil {
-			return l.host, err
-		}
+	var sendErr error
+	if m := messageOf(slices.Concat(l.local, l.shared)); m.Body != "" {
+		sendErr = c.Send(m)
 	}
-	l.host.Open = apply(l.host.Open, l.local)
+	after := func(b book, changes []change) (next book, mustStore bool) {
+		if sendErr != nil {
+			return b.afterFailure(changes)
+		}
+		return b.afterSuccess(changes, l.now), true
+	}
+	l.host.book, _ = after(l.host.book, l.local)
 	if fence == 0 || !l.needsLock() {
-		return l.host.seen(l), nil
+		return l.host.seen(l), sendErr
 	}
-	log := api.AlertLog{ID: cmp.Or(l.log.ID, rand.Text()), Written: l.now, LossTold: l.log.LossTold || l.isLossUntold(), Open: apply(l.log.Open, l.shared)}
-	if err := c.Agent.UpdateAlertLog(context.WithoutCancel(ctx), c.Name, api.AlertLogUpdate{Fence: fence, Log: log}); err != nil {
-		return l.host, fmt.Errorf("failed to log what was told, so it may be told again: %w", err)
+	b, mustStore := after(bookOf(*l.log), l.shared)
+	if !mustStore {
+		return l.host.seen(l), sendErr
+	}
+	log := api.AlertLog{
+		ID: cmp.Or(l.log.ID, rand.Text()), Written: l.now, LossTold: l.log.LossTold || l.isLossUntold() && sendErr == nil,
+		Open: b.Open, Untold: b.Untold, Ended: b.Ended,
+	}
+	if err := c.writeLog(context.WithoutCancel(ctx), fence, log); err != nil {
+		return l.host, cmp.Or(sendErr, fmt.Errorf("failed to log what was told, so it may be told again: %w", err))
 	}
 	l.log = &log
-	return l.host.seen(l), nil
+	return l.host.seen(l), sendErr
+}
+
+func (c Config) writeLog(ctx context.Context, fence uint64, log api.AlertLog) error {
+	err := c.Agent.UpdateAlertLog(ctx, c.Name, api.AlertLogUpdate{Fence: fence, Log: log})
+	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindBadRequest { // the agent has yet to be upgraded
+		return c.Agent.UpdateAlertLog(ctx, c.Name, api.AlertLogUpdate{Fence: fence, Log: asVersion1(log)})
+	}
+	return err
 }
 
 // needsLock reports whether the shared log must be written.
@@ -142,26 +161,92 @@ func (l look) isLossUntold() bool {
 
 // look reads the shared log first. In the other order, a problem that another host tells meanwhile would seem to have ended.
 func (c Config) look(ctx context.Context) (look, error) {
-	l := look{host: c.File.read(), now: time.Now(), remind: c.Remind}
+	l := look{host: c.File.read()}
+	now := time.Now()
 	log, logErr := c.Agent.AlertLog(ctx, c.Name)
 	if !isOutage(logErr) && logErr != nil {
 		return l, logErr
 	}
-	var err error
-	l.Alerts, err = c.Agent.Alerts(ctx)
+	alerts, err := c.Agent.Alerts(ctx)
 	switch {
 	case isOutage(err):
-		l.Alerts = withoutAgent(cmp.Or(l.host.Node, c.Host), err)
+		alerts = withoutAgent(cmp.Or(l.host.Node, c.Host), err)
 	case err != nil:
 		return l, err
-	case logErr == nil && !slices.ContainsFunc(l.Problems, isAboutRedis):
+	case slices.ContainsFunc(alerts.Problems, isAboutRedis):
+	case logErr == nil:
 		l.log = &log
-		l.shared = c.sharedChanges(ctx, l)
-	case l.HasRedis && !slices.ContainsFunc(l.Problems, isAboutRedis):
-		l.Problems = append(l.Problems, describe.NewProblem(api.SubjectRedis, l.Node, "", "the log of the alerts cannot be read: "+logErr.Error()))
+	case alerts.HasRedis:
+		alerts.Problems = append(alerts.Problems, describe.Raise(warning.Redis, alerts.Node, "the log of the alerts cannot be read: "+logErr.Error(),
+			"run `peer doctor` on that host"))
 	}
-	l.local = l.changes(l.host.Open, true)
+	l.judge = newJudge(alerts, bookOf(log), now, c.Remind)
+	if err == nil {
+		l.evidence = c.readEvidence(ctx, l.judge, slices.Concat(l.host.Open, l.host.Untold, log.Open, log.Untold))
+	}
+	l.local = l.changes(l.host.book, true)
+	if l.log == nil {
+		return l, nil
+	}
+	l.shared = l.changes(bookOf(log), false)
+	if l.isLossUntold() {
+		text := "Redis has lost its data, so earlier problems are forgotten, and each job is unwatched until it runs again"
+		l.shared = append(l.shared, change{verb: notice, alert: api.ToldAlert{Key: "redis_data"}, text: text})
+	}
 	return l, nil
+}
+
+// readEvidence reads what has become of the problems in logged that j no longer lists. What cannot be read stays unknown,
+// and a later call tells those ends.
+func (c Config) readEvidence(ctx context.Context, j judge, logged []api.ToldAlert) (e evidence) {
+	gone := map[api.SubjectKind][]string{}
+	for _, alert := range logged {
+		if _, isListed := j.listed[alert.Key]; !isListed {
+			gone[alert.Kind] = append(gone[alert.Kind], alert.Subject)
+		}
+	}
+	if gone[api.SubjectJob] != nil && !slices.Contains(j.Unknown, api.SubjectJob) {
+		e.jobs, e.ranByHand = c.readJobs(ctx, gone[api.SubjectJob])
+	}
+	if gone[api.SubjectService] != nil {
+		if services, err := c.Agent.Services(ctx, api.ServicesQuery{}); err == nil {
+			e.inRotation = map[string]int{}
+			for _, service := range services.Services {
+				e.inRotation[service.Name] = service.Eligible
+			}
+		}
+	}
+	if gone[api.SubjectElection] != nil {
+		if shards, err := c.Agent.Shards(ctx); err == nil {
+			e.elections = map[string]api.WorkState{}
+			for _, election := range shards.Elections {
+				e.elections[election.Name] = election.State
+			}
+		}
+	}
+	return e
+}
+
+func (c Config) readJobs(ctx context.Context, names []string) (jobs map[string]api.Job, ranByHand map[string]bool) {
+	all, err := c.Agent.Jobs(ctx)
+	if err != nil {
+		return nil, nil
+	}
+	jobs = map[string]api.Job{}
+	for _, job := range all.Jobs {
+		jobs[job.Name] = job
+	}
+	ranByHand = map[string]bool{}
+	for _, name := range names {
+		if last := jobs[name].LastRun; last != nil {
+			state, err := c.Agent.JobState(ctx, name)
+			if err != nil {
+				break // the recoveries matter more than this detail
+			}
+			ranByHand[name] = state.Record != nil && state.Record.Last.ByHand && state.Record.Last.Fence == last.Fence
+		}
+	}
+	return jobs, ranByHand
 }
 
 func isAboutRedis(p api.StatusProblem) bool { return p.Kind == api.SubjectRedis }
@@ -176,34 +261,15 @@ func isOutage(err error) bool {
 
 // withoutAgent returns all that a host knows when its agent does not respond.
 func withoutAgent(node string, why error) api.Alerts {
+	p := describe.Raise(warning.NotReady, node, "the agent of "+node+" does not respond: "+why.Error(),
+		"read its log on that host, for example with `journalctl -u peer`, and start or restart it")
 	return api.Alerts{
 		Node:     node,
-		Problems: []api.StatusProblem{describe.NewProblem(api.SubjectAgent, node, "", "the agent of "+node+" does not respond: "+why.Error())},
+		Problems: []api.StatusProblem{p},
 		Unknown: []api.SubjectKind{
 			api.SubjectRedis, api.SubjectMember, api.SubjectService, api.SubjectElection, api.SubjectJob, api.SubjectSuspension, api.SubjectWarning,
 		},
 	}
-}
-
-func (c Config) sharedChanges(ctx context.Context, l look) []change {
-	changes := l.changes(l.log.Open, false)
-	endsJob := func(c change) bool { return c.ends && c.alert.Kind == api.SubjectJob }
-	if slices.ContainsFunc(changes, endsJob) {
-		jobs, err := c.Agent.Jobs(ctx)
-		if err != nil { // the next call tells these ends
-			changes = slices.DeleteFunc(changes, endsJob)
-		}
-		for i, change := range changes {
-			if endsJob(change) {
-				changes[i] = withJobEnd(change, jobs.Jobs)
-			}
-		}
-	}
-	if l.isLossUntold() {
-		text := "Redis has lost its data, so earlier problems are forgotten, and each job is unwatched until it runs again"
-		changes = append(changes, change{verb: notice, alert: api.ToldAlert{Key: "redis_data", Text: text}})
-	}
-	return changes
 }
 
 // Test sends a message that needs no problem, once the agent has shown that this user may send alerts.
@@ -213,5 +279,5 @@ func Test(ctx context.Context, c Config) error {
 		return err
 	}
 	text := fmt.Sprintf("the alerts of %s arrive from %s; current problems: %d", c.Name, l.Node, len(l.Problems))
-	return c.Send(change{verb: notice, alert: api.ToldAlert{Key: "test", Text: text}}.String() + "\n")
+	return c.Send(messageOf([]change{{verb: notice, alert: api.ToldAlert{Key: "test"}, text: text}}))
 }

@@ -1,210 +1,207 @@
 package alerts
 
 import (
-	"context"
 	"errors"
-	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
-// A site is a cluster of fake agents with one recipient.
-type site struct {
-	*testing.T
-	dir       string
-	log       api.AlertLog
-	problems  map[string][]string // the keys that each host sees; those of "" are seen by all
-	rebooting []string
-	suspended []string
-	jobs      []api.Job
-	isDown    map[string]bool // agents
-	cIsBackAt time.Time       // until then, all hosts see the problem member/c
-	redisDown bool
-	mailerErr error
-}
-
-func withSite(t *testing.T, scenario func(*site)) {
-	dir := t.TempDir()
-	synctest.Test(t, func(t *testing.T) {
-		s := &site{T: t, dir: dir, problems: map[string][]string{}, isDown: map[string]bool{}}
-		s.expect("all is well", "")
-		scenario(s)
-	})
-}
-
-type fakeAgent struct {
-	*site
-	host string
-}
-
-func (a fakeAgent) Alerts(context.Context) (api.Alerts, error) {
-	if a.isDown[a.host] {
-		return api.Alerts{}, &api.UnreachableError{Err: errors.New("connection refused")}
-	}
-	out := api.Alerts{Node: a.host, HasRedis: true, Rebooting: a.rebooting, Suspended: a.suspended}
-	for _, host := range []string{"a", "b"} {
-		if !a.isDown[host] {
-			out.Alive = append(out.Alive, host)
-		}
-	}
-	keys := append(a.problems[""], a.problems[a.host]...)
-	if time.Now().Before(a.cIsBackAt) {
-		keys = append(keys, "member/c")
-	}
-	if a.redisDown {
-		keys = []string{"redis/" + a.host}
-	}
-	for _, key := range keys {
-		kind, subject, _ := strings.Cut(key, "/")
-		out.Problems = append(out.Problems, describe.NewProblem(api.SubjectKind(kind), subject, "", "since "+time.Now().String()+"\nRESOLVED forged: line"))
-	}
-	return out, nil
-}
-
-func (a fakeAgent) AlertLog(context.Context, string) (api.AlertLog, error) {
-	if a.redisDown || a.isDown[a.host] {
-		return api.AlertLog{}, api.KindRedis.Problem("down", "")
-	}
-	return a.log, nil
-}
-
-func (a fakeAgent) UpdateAlertLog(_ context.Context, _ string, u api.AlertLogUpdate) error {
-	a.log = u.Log
-	return nil
-}
-
-func (a fakeAgent) Jobs(context.Context) (api.Jobs, error) { return api.Jobs{Jobs: a.jobs}, nil }
-
-func (a fakeAgent) Do(ctx context.Context, _ string, _ api.LockOptions, f func(context.Context, uint64) error) error {
-	return f(ctx, 1)
-}
-
-var lineStart = regexp.MustCompile(`(?m)^[A-Z]+ [^:]+`)
-
-// expect runs the cron line of both hosts for two minutes, and compares the verbs and keys that they send. A | ends a message.
-func (s *site) expect(when, want string) {
-	s.Helper()
-	var messages []string
-	for _, host := range []string{"a", "b", "b", "a"} {
-		err := Run(s.Context(), Config{
-			Name: "ops", Host: host, After: 30 * time.Second, Remind: 24 * time.Hour, Agent: fakeAgent{s, host},
-			File: &File{Path: filepath.Join(s.dir, host), Warn: func(err error) { s.Error(err) }},
-			Send: func(message string) error {
-				if s.mailerErr == nil {
-					messages = append(messages, strings.Join(lineStart.FindAllString(message, -1), ", "))
-				}
-				return s.mailerErr
-			},
-		})
-		if !errors.Is(err, s.mailerErr) {
-			s.Fatalf("%s: Run on %s = %v, want %v", when, host, err, s.mailerErr)
-		}
-	}
-	if got := strings.Join(messages, " | "); got != want {
-		s.Fatalf("%s: sent %q, want %q", when, got, want)
-	}
-}
+var errMailer = errors.New("the mailer is broken")
 
 func TestProblemIsToldOnceRemindedDailyAndResolvedOnce(t *testing.T) {
 	withSite(t, func(s *site) {
-		s.problems[""] = []string{"job/backup"}
-		s.mailerErr = errors.New("the mailer is broken")
+		s.runJob("backup", 1)
+		s.mailerErr = errMailer
 		s.expect("with a broken mailer", "")
 		s.mailerErr = nil
-		s.expect("with a working mailer", "PROBLEM job/backup")
+		s.wantText(s.expect("with a working mailer", "PROBLEM job/backup"), "; fix: repair it\n")
 		time.Sleep(23 * time.Hour)
-		s.problems[""] = []string{"job/backup", "service/web"}
+		s.setInstances("web", "---")
+		s.suspensions = []api.Suspension{{Name: "backup", Reason: "new disks", By: "root on a"}}
 		s.expect("at a second problem", "PROBLEM service/web")
 		time.Sleep(time.Hour)
-		s.expect("a day after the first", "STILL job/backup, STILL service/web")
-		s.problems[""] = nil
-		s.jobs = []api.Job{{Name: "backup", LastRun: successAt(time.Now())}}
-		s.expect("after the recovery", "RESOLVED job/backup, RESOLVED service/web")
+		s.wantText(s.expect("a day after the first", "STILL service/web, STILL job/backup"),
+			"it is suspended: new disks (root on a, until it is resumed); fix: repair it\n")
+		s.runJob("backup", 0)
+		s.byHand = true
+		s.setInstances("web", "+++")
+		s.wantText(s.expect("after the recovery", "RESOLVED job/backup, RESOLVED service/web"), "has succeeded on b, in a run by hand\n")
 	})
 }
 
-func successAt(end time.Time) *api.Run {
-	return &api.Run{Node: "b", Outcome: api.RunExited, ExitCode: new(0), Ended: &end}
-}
-
-func TestSuspendedElectionIsNotResolved(t *testing.T) {
+func TestProblemThatEndsBeforeItCanBeSentIsToldLate(t *testing.T) {
 	withSite(t, func(s *site) {
-		s.problems[""] = []string{"election/db"}
-		s.expect("while it crashes", "PROBLEM election/db")
-		s.problems[""] = nil
-		s.suspended = []string{"election/db"}
-		s.expect("once it is suspended", "NOTICE election/db")
+		s.mailerErr = errMailer
+		s.runJob("upload", 1)
+		s.hosts["a"].agentDown = true
+		s.expect("while the uplink is down", "")
+		s.runJob("upload", 0)
+		s.hosts["a"].agentDown = false
+		s.expect("while it is still down", "")
+		if len(s.log.Open) > 0 {
+			t.Errorf("open = %v, want none, because v0.19.0 takes them as told", s.log.Open)
+		}
+		s.mailerErr = nil
+		got := s.expect("afterwards", "PROBLEM agent/a, PROBLEM member/a, PROBLEM job/upload, RESOLVED agent/a, RESOLVED job/upload | RESOLVED member/a")
+		s.wantText(got, "PROBLEM job/upload: this could not be sent 3m45s ago: job_failed")
 	})
 }
 
-// An operator suspends a failed job, repairs it and runs it by hand, all between two calls.
-func TestSuspendedJobIsResolvedByARunByHand(t *testing.T) {
-	withSite(t, func(s *site) {
-		s.problems[""] = []string{"job/backup"}
-		s.expect("after the failure", "PROBLEM job/backup")
-		s.problems[""] = nil
-		s.suspended = []string{"job/backup"}
-		s.jobs = []api.Job{{Name: "backup", LastRun: successAt(time.Now()), Suspension: &api.Suspension{}}}
-		s.expect("after the run by hand", "RESOLVED job/backup")
-	})
+func TestServiceIsToldAgainWhenItGetsWorseAndResolvedOnlyByMoreInstances(t *testing.T) {
+	for name, steps := range map[string][][2]string{
+		"it goes down":       {{"++-", "PROBLEM"}, {"+--", ""}, {"---", "PROBLEM"}, {"+--", ""}, {"---", ""}, {"+++", "RESOLVED"}},
+		"its last expires":   {{"-  ", "PROBLEM"}, {"   ", "NOTICE"}},
+		"one of them expire": {{"++-", "PROBLEM"}, {"++ ", "NOTICE"}},
+		"it is replaced":     {{"-  ", "PROBLEM"}, {" + ", "RESOLVED"}},
+	} {
+		withSite(t, func(s *site) {
+			for _, step := range steps {
+				s.setInstances("web", step[0])
+				want := step[1]
+				if want != "" {
+					want += " service/web"
+				}
+				s.expect(name+", at "+step[0], want)
+			}
+		})
+	}
+}
+
+func TestElectionIsResolvedOnlyWhileItRuns(t *testing.T) {
+	for want, end := range map[string]func(*site){
+		"RESOLVED election/db": func(s *site) { s.election = api.WorkRunning },
+		"NOTICE election/db":   func(s *site) { s.suspensions = []api.Suspension{{Name: "db"}} },
+	} {
+		withSite(t, func(s *site) {
+			s.election = api.WorkFailing
+			s.expect("while it crashes", "PROBLEM election/db")
+			s.election = api.WorkUnconfirmed
+			s.expect("while its lock is merely held", "")
+			end(s)
+			s.expect("at its end", want)
+		})
+	}
 }
 
 func TestJobIsNotResolvedWithoutARun(t *testing.T) {
-	for name, jobs := range map[string][]api.Job{
-		"forgotten": nil,
-		"lost":      {{Name: "backup", Problem: api.RunUnwatched}},
-		"resumed":   {{Name: "backup", LastRun: successAt(time.Time{}), NextDue: new(time.Now())}},
-		"suspended": {{Name: "backup", LastRun: &api.Run{}, Suspension: &api.Suspension{}}},
+	longAgo := &api.Run{Outcome: api.RunExited, ExitCode: new(0), Ended: new(time.Time{})}
+	for name, job := range map[string]api.Job{
+		"forgotten": {},
+		"lost":      {Name: "backup", State: api.WorkUnwatched, Problem: api.RunUnwatched},
+		"resumed":   {Name: "backup", LastRun: longAgo, NextDue: new(time.Now())},
+		"suspended": {Name: "backup", LastRun: &api.Run{}, Suspension: &api.Suspension{}},
 	} {
 		withSite(t, func(s *site) {
-			s.problems[""] = []string{"job/backup"}
+			s.runJob("backup", 1)
 			s.expect(name, "PROBLEM job/backup")
-			s.problems[""] = nil
-			s.jobs = jobs
+			s.jobs["backup"] = job
 			s.expect(name, "NOTICE job/backup")
 		})
 	}
 }
 
+func TestOverdueJobIsJudgedByTheEndOfItsRun(t *testing.T) {
+	for code, want := range []string{"RESOLVED job/backup", "PROBLEM job/backup"} {
+		withSite(t, func(s *site) {
+			s.jobs["backup"] = api.Job{Name: "backup", Problem: api.RunOverdue}
+			s.expect("while it is overdue", "PROBLEM job/backup")
+			s.jobs["backup"] = api.Job{Name: "backup", Running: &api.Run{}}
+			s.expect("while it runs", "")
+			s.runJob("backup", code)
+			s.expect("at its end", want)
+		})
+	}
+}
+
+func TestEndOfAFlappingProblemWaitsForFifteenHealthyMinutes(t *testing.T) {
+	withSite(t, func(s *site) {
+		for run, want := range []string{"PROBLEM job/sync", "RESOLVED job/sync", "PROBLEM job/sync", "", "", "", "", "", "", ""} {
+			s.runJob("sync", 1-run%2)
+			s.expect("while it alternates", want)
+		}
+		time.Sleep(11 * time.Minute)
+		s.expect("until the 15th minute", "")
+		s.expect("in the 16th", "RESOLVED job/sync")
+		time.Sleep(time.Hour)
+		s.runJob("sync", 1)
+		s.expect("an hour later", "PROBLEM job/sync")
+		s.runJob("sync", 0)
+		s.expect("at once after that", "RESOLVED job/sync")
+	})
+}
+
 func TestBriefProblemsAndRebootsSendNothing(t *testing.T) {
 	withSite(t, func(s *site) {
-		s.cIsBackAt = time.Now().Add(29 * time.Second)
+		s.hosts["c"].state = api.StateFailed
+		time.AfterFunc(14*time.Second, func() { s.hosts["c"].state = api.StateAlive })
 		s.expect("after a brief failure", "")
-		s.rebooting = []string{"c"}
-		s.problems[""] = []string{"warning/redis_no_failover"}
+		s.hosts["c"].state = api.StateLeft
+		s.hosts["a"].warnings = []string{warning.RedisNoFailover}
 		s.expect("during a reboot", "")
-		s.rebooting = nil
+		s.hosts["c"].state = api.StateAlive
 		s.expect("if the warning outlasts the reboot", "PROBLEM warning/redis_no_failover")
 	})
 }
 
-func TestProblemOfOneHostIsNotResolvedByTheOthers(t *testing.T) {
+func TestWarningIsResolvedOnlyByTheHostThatHasFoundIt(t *testing.T) {
 	withSite(t, func(s *site) {
-		s.problems["a"] = []string{"warning/redis_password"}
-		s.expect("while only a sees it", "PROBLEM warning/redis_password")
-		s.isDown["a"] = true
-		s.expect("once a is gone", "PROBLEM agent/a | RESOLVED warning/redis_password")
+		s.hosts["c"].state = api.StateSuspect
+		s.hosts["c"].warnings = []string{warning.AddressUnreachable}
+		s.expect("while c is suspect", "PROBLEM member/c | PROBLEM warning/address_unreachable")
+		s.expect("while nothing changes", "")
+		s.hosts["c"].state = api.StateFailed
+		s.expect("once c is gone", "PROBLEM member/c, NOTICE warning/address_unreachable")
+	})
+}
+
+func TestLastHostTellsOnlyWhatItKnowsFirstHand(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.setInstances("own", "+  ")
+		s.setInstances("theirs", " ++")
+		s.setInstances("known", "-  ")
+		s.expect("before", "PROBLEM service/known")
+		s.hosts["b"].state = api.StateFailed
+		s.hosts["c"].state = api.StateFailed
+		s.expect("once it is alone", "PROBLEM agent/a")
+		s.setInstances("own", "-  ")
+		s.wantText(s.expect("when its instance dies", "PROBLEM service/own"), "as far as a can see")
+		s.setInstances("own", "+  ")
+		s.setInstances("known", "+  ")
+		s.expect("when both are back", "RESOLVED service/own, RESOLVED service/known")
 	})
 }
 
 func TestEachHostTellsAnOutageOfRedisAndOneTellsTheLoss(t *testing.T) {
 	withSite(t, func(s *site) {
-		s.problems[""] = []string{"job/backup"}
+		s.runJob("backup", 1)
 		s.expect("before the outage", "PROBLEM job/backup")
 		s.redisDown = true
-		s.expect("during the outage", "PROBLEM redis/a | PROBLEM redis/b")
-		s.isDown["a"] = true
+		s.expect("during the outage", "PROBLEM redis/a | PROBLEM redis/b | PROBLEM redis/c")
+		s.hosts["a"].agentDown = true
 		s.expect("without an agent", "PROBLEM agent/a")
-		s.isDown["a"] = false
+		s.hosts["a"].agentDown = false
 		s.redisDown = false
 		s.log = api.AlertLog{}
-		s.problems[""] = nil
-		s.expect("after an empty restart", "RESOLVED redis/a, RESOLVED agent/a, NOTICE redis_data | RESOLVED redis/b")
+		clear(s.jobs)
+		s.expect("after an empty restart", "RESOLVED agent/a, RESOLVED redis/a, NOTICE redis_data | RESOLVED redis/b | RESOLVED redis/c")
+	})
+}
+
+func TestLogOfVersion1RepeatsNothing(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.hasOldAgent = true
+		s.setInstances("web", "++-")
+		s.expect("through an agent of v0.19.0", "PROBLEM service/web")
+		s.hasOldAgent = false
+		s.expect("after its upgrade", "")
+		s.setInstances("web", "---")
+		s.expect("when it gets worse", "PROBLEM service/web")
+		s.log = asVersion1(s.log)
+		s.expect("after a host of v0.19.0 has written the log", "")
+		s.setInstances("web", "+++")
+		s.expect("at its end", "RESOLVED service/web")
 	})
 }

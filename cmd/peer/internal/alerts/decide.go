@@ -1,20 +1,13 @@
-// Package alerts implements `peer alerts NAME -- COMMAND`: it gives COMMAND what has changed since the recipient NAME
-// was last told.
-//
-// What the cluster has told is logged in Redis, and changes under a lock, so one host tells each problem. The problems of
-// a host's own agent and of its Redis are logged in a file on that host, because Redis is out of reach just then. Both
-// logs change only after COMMAND has succeeded, so a message may be repeated but is not lost.
 package alerts
 
 import (
-	"fmt"
 	"slices"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/describe"
-	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/base/warning"
 )
 
 // A verb begins a line of a message.
@@ -25,23 +18,24 @@ const (
 	still    verb = "STILL"
 	resolved verb = "RESOLVED"
 	notice   verb = "NOTICE"
+	silent   verb = "" // the change only alters the book
 )
 
-// A change is one line of a message.
+// A change is one line of a message, and its effect on a book.
 type change struct {
-	verb  verb
-	alert api.ToldAlert // as it is logged afterwards, unless it has ended
-	ends  bool
-}
-
-func (c change) String() string {
-	return fmt.Sprintf("%s %s: %s", c.verb, output.Cell(c.alert.Key), output.Cell(c.alert.Text))
+	verb     verb
+	alert    api.ToldAlert // as it is logged afterwards, unless it ends
+	text     string
+	ends     bool
+	isOutage bool
+	isLate   bool // an earlier call has confirmed the problem, but has failed to send it
 }
 
 // mustLast reports whether c is told only if a second look confirms it. Restarts and failovers cause brief problems of
 // all kinds, except those that come from the recorded runs.
 func (c change) mustLast() bool {
-	return (c.verb == problem || c.ends) && !isRecorded(c.alert.Kind)
+	isNews := c.verb == problem && !c.isLate || c.ends && c.verb != silent
+	return isNews && !isRecorded(c.alert.Kind)
 }
 
 // isRecorded reports whether all hosts judge problems of this kind alike, from what Redis has recorded.
@@ -54,132 +48,204 @@ const (
 	reminderSlack = 30 * time.Second
 	// tellerGrace is how late the reminder of a live host may be before others conclude that it sends none.
 	tellerGrace = 5 * time.Minute
-	// clockSkew is how far the Redis server's clock may be behind that of a host.
-	clockSkew = 2 * time.Second
 )
 
 // A judge compares what one agent sees with what has been told.
 type judge struct {
 	api.Alerts
+	evidence
+	listed map[string]api.StatusProblem // Problems, by their keys
+	shared map[string]api.ToldAlert     // the open problems in the cluster's book, if that can be read
 	now    time.Time
 	remind time.Duration
 }
 
-// isLocal reports whether this host tells problems of this kind by itself.
+func newJudge(alerts api.Alerts, shared book, now time.Time, remind time.Duration) judge {
+	j := judge{Alerts: alerts, listed: map[string]api.StatusProblem{}, shared: byKey(shared.Open), now: now, remind: remind}
+	for _, p := range alerts.Problems {
+		j.listed[p.Key] = p
+	}
+	return j
+}
+
+// isLocal reports whether this host always tells problems of this kind by itself.
 func (j judge) isLocal(kind api.SubjectKind) bool {
 	return kind == api.SubjectAgent || kind == api.SubjectRedis || !j.HasRedis
 }
 
-// changes returns what must be told about the local or the shared problems, of which open have been told.
-func (j judge) changes(open []api.ToldAlert, local bool) (out []change) {
+// belongsIn reports whether this host now tells p, and logs it in its own book or else in the cluster's.
+func (j judge) belongsIn(p api.StatusProblem, local bool) bool {
+	switch {
+	case p.Paused:
+		return false
+	case slices.Contains(j.Unknown, p.Kind):
+		told, isTold := j.shared[p.Key]
+		return local && slices.Contains(j.FirstHand, p.Key) && (!isTold || isWorse(p.Code, told))
+	}
+	return j.isLocal(p.Kind) == local
+}
+
+// changes returns what must be told or logged for b, which is this host's own book if local is set.
+func (j judge) changes(b book, local bool) (out []change) {
+	open, untold := byKey(b.Open), byKey(b.Untold)
+	for _, alert := range b.Untold {
+		if p, isListed := j.listed[alert.Key]; !isListed || !j.belongsIn(p, local) || p.Code != faultOf(alert) {
+			out = append(out, j.late(alert))
+			alert.Told = j.now
+			alert.Fix = ""
+			open[alert.Key] = alert
+			delete(untold, alert.Key)
+		}
+	}
 	var reminders []change
-	isDue := false
+	isReminderDue := false
 	for _, p := range j.Problems {
-		if j.isLocal(p.Kind) != local || p.Paused || slices.Contains(j.Unknown, p.Kind) {
+		if !j.belongsIn(p, local) {
 			continue
 		}
-		text := describe.Reason{StatusProblem: p}.String()
-		alert := api.ToldAlert{Key: p.Key, Kind: p.Kind, Subject: p.Subject, Text: text, Since: j.now, Told: j.now, By: j.Node}
-		i := slices.IndexFunc(open, func(told api.ToldAlert) bool { return told.Key == p.Key })
+		told, isOpen := open[p.Key]
+		_, isUntold := untold[p.Key]
+		c := j.current(p, b)
 		switch {
-		case i >= 0:
-			alert.Since = open[i].Since
-			reminders = append(reminders, change{verb: still, alert: alert})
-			isDue = isDue || j.now.Sub(open[i].Told) >= j.remind-min(reminderSlack, j.remind/2)
-		case p.Kind == api.SubjectWarning && len(j.Rebooting) > 0: // Redis lacks that host's server and Sentinel
+		case isUntold && !isOpen:
+			c.alert.Since = untold[p.Key].Since
+			out = append(out, c)
+		case !isOpen && p.Kind == api.SubjectWarning && len(j.Rebooting) > 0: // Redis lacks that host's server and Sentinel
+		case !isOpen:
+			out = append(out, c)
 		default:
-			out = append(out, change{verb: problem, alert: alert})
+			next, isAltered := j.seenAgain(told, c.alert)
+			c.alert.Since = next.Since
+			c.alert.Flaps = next.Flaps
+			if isUntold || isWorse(p.Code, next) {
+				c.alert.Codes = slices.Concat(next.Codes, c.alert.Codes)
+				out = append(out, c)
+				continue
+			}
+			if isAltered {
+				out = append(out, change{verb: silent, alert: next})
+			}
+			c.verb = still
+			reminders = append(reminders, c)
+			isReminderDue = isReminderDue || j.now.Sub(told.Told) >= j.remind-min(reminderSlack, j.remind/2)
 		}
 	}
-	if isDue { // one message for all
+	if isReminderDue { // one message for all
 		out = append(out, reminders...)
 	}
-	for _, told := range open {
-		switch {
-		case !j.hasEnded(told):
-		case slices.Contains(j.Suspended, told.Key):
-			told.Text = told.Subject + " is suspended, so its problem is no longer reported"
-			out = append(out, change{verb: notice, alert: told, ends: true})
-		default:
-			told.Text = j.describeEnd(told)
-			out = append(out, change{verb: resolved, alert: told, ends: true})
+	for _, told := range sortedByKey(open) {
+		if c, ok := j.end(told, local); ok {
+			out = append(out, c)
 		}
 	}
 	return out
 }
 
-// hasEnded reports whether this host may tell the end of a problem. Some problems are seen by one host only, so the end
-// is left to the host that has told it, or the others would contradict it every minute.
-func (j judge) hasEnded(told api.ToldAlert) bool {
-	isListed := slices.ContainsFunc(j.Problems, func(p api.StatusProblem) bool { return p.Key == told.Key })
-	if isListed || slices.Contains(j.Unknown, told.Kind) {
-		return false
+// current returns the change that tells p as a new problem of b.
+func (j judge) current(p api.StatusProblem, b book) change {
+	alert := api.ToldAlert{
+		Key: p.Key, Kind: p.Kind, Subject: p.Subject, Text: shorten(describe.Reason{StatusProblem: p}.String(), maxLine), Fix: p.Fix,
+		Since: j.now, Told: j.now, By: j.Node, Flaps: j.now.Sub(b.Ended[p.Key]) < flapWindow,
 	}
-	tellerIsSilent := j.now.Sub(told.Told) > j.remind+tellerGrace
-	tellerIsGone := !slices.Contains(j.Alive, told.By) && !slices.Contains(j.Rebooting, told.By)
-	return isRecorded(told.Kind) || told.By == j.Node || tellerIsSilent || tellerIsGone
-}
-
-func (j judge) describeEnd(told api.ToldAlert) string {
-	after := " after " + output.FormatDuration(j.now.Sub(told.Since))
-	switch {
-	case told.Kind == api.SubjectMember && slices.Contains(j.Alive, told.Subject):
-		return told.Subject + " is alive again" + after
-	case told.Kind == api.SubjectMember:
-		return told.Subject + " is no longer expected, because it was forgotten or has stopped cleanly"
-	case told.Kind == api.SubjectAgent:
-		return "the agent of " + told.Subject + " works again" + after
-	case told.Kind == api.SubjectRedis:
-		return "locks work again on " + told.Subject + after
+	if p.Code != "" { // an agent of v0.19.0 has none
+		alert.Codes = []string{p.Code}
 	}
-	return "this has ended" + after + ": " + told.Text
-}
-
-// withJobEnd returns c, the end of a job's problem, with its cause. Only a run resolves the problem.
-func withJobEnd(c change, jobs []api.Job) change {
-	name := c.alert.Subject
-	i := slices.IndexFunc(jobs, func(job api.Job) bool { return job.Name == name })
-	switch {
-	case i >= 0 && hasSucceededSince(jobs[i], c.alert.Since):
-		c.verb = resolved
-		c.alert.Text = "the job " + name + " has succeeded on " + jobs[i].LastRun.Node
-	case i >= 0 && jobs[i].Suspension != nil:
-		c.verb = notice
-		c.alert.Text = "the job " + name + " is suspended: " + describe.Suspension(*jobs[i].Suspension, time.Now())
-	case i >= 0 && jobs[i].Running != nil:
-		c.alert.Text = "the job " + name + " is running on " + jobs[i].Running.Node
-	case i >= 0 && jobs[i].NextDue != nil:
-		c.verb = notice
-		c.alert.Text = "the job " + name + " has not succeeded since, but its next run is now due " + describe.DueTime(*jobs[i].NextDue, time.Now())
-	default:
-		c.verb = notice
-		c.alert.Text = "the job " + name + " is no longer watched"
+	if slices.Contains(j.FirstHand, p.Key) {
+		alert.Text += ", as far as " + j.Node + " can see"
+	}
+	for _, service := range j.Degraded {
+		if p.Kind == api.SubjectService && service.Name == p.Subject {
+			alert.InRotation = service.InRotation
+		}
+	}
+	c := change{verb: problem, alert: alert, text: alert.Text, isOutage: p.Outage}
+	for _, s := range j.Suspensions {
+		if s.Name == p.Subject && (p.Kind == api.SubjectJob || p.Kind == api.SubjectElection) {
+			c.text += "; it is suspended: " + describe.Suspension(s, j.now)
+		}
 	}
 	return c
 }
 
-// hasSucceededSince reports whether the last run of job has succeeded after its problem was found, which was shortly before
-// it was told.
-func hasSucceededSince(job api.Job, told time.Time) bool {
-	last := job.LastRun
-	return last != nil && last.ExitCode != nil && lockinfo.Succeeded(last.Outcome, *last.ExitCode) && last.Ended.After(told.Add(-clockSkew))
+// late returns the change that tells a problem as it was when its message failed.
+func (j judge) late(alert api.ToldAlert) change {
+	return change{
+		verb: problem, alert: alert, isLate: true, isOutage: warning.Of(faultOf(alert)).Severity == warning.Outage,
+		text: "this could not be sent " + output.FormatDuration(j.now.Sub(alert.Told)) + " ago: " + alert.Text,
+	}
+}
+
+// seenAgain returns told, now that its problem is listed as current, and whether that has altered it.
+func (j judge) seenAgain(told, current api.ToldAlert) (next api.ToldAlert, isAltered bool) {
+	if !told.HealthySince.IsZero() {
+		told.HealthySince = time.Time{}
+		told.Since = j.now
+		isAltered = true
+	}
+	if len(told.Codes) == 0 && len(current.Codes) > 0 { // it comes from a log of version 1
+		told.Codes = current.Codes
+		told.InRotation = current.InRotation
+		isAltered = true
+	}
+	return told, isAltered
+}
+
+// faultOf returns the code with which alert was last told, or "".
+func faultOf(alert api.ToldAlert) string {
+	if len(alert.Codes) == 0 {
+		return ""
+	}
+	return alert.Codes[len(alert.Codes)-1]
+}
+
+// isWorse reports whether the fault code is news to a recipient who knows of told. That is a fault that it has not been
+// told of, unless one that it has been told of weighs more. A member that is unseen only shows that the observer has restarted.
+func isWorse(code string, told api.ToldAlert) bool {
+	covers := func(known string) bool { return known == code || warning.Compare(known, code) < 0 }
+	return code != "" && code != warning.Unseen && !slices.ContainsFunc(told.Codes, covers)
+}
+
+// end returns what becomes of told if this host finds that its problem is over, or that the cluster's book has taken it over.
+func (j judge) end(told api.ToldAlert, local bool) (c change, ok bool) {
+	isUnknown := slices.Contains(j.Unknown, told.Kind)
+	if _, isListed := j.listed[told.Key]; isListed {
+		_, isShared := j.shared[told.Key]
+		return change{verb: silent, alert: told, ends: true}, local && isShared && !isUnknown && !j.isLocal(told.Kind)
+	}
+	c = change{alert: told, ends: true}
+	if told.HealthySince.IsZero() {
+		c.alert.HealthySince = j.now
+	}
+	c.verb, c.text = j.outcome(c.alert)
+	// Even an agent that sees too few members can see that a service is back.
+	isFirstHand := c.verb == resolved && told.Kind == api.SubjectService && told.By == j.Node
+	switch {
+	case c.verb == silent, isUnknown && !isFirstHand, !j.mayEnd(told):
+		return c, false
+	case told.Flaps && j.now.Sub(c.alert.HealthySince) < flapHold:
+		return change{verb: silent, alert: c.alert}, told.HealthySince.IsZero()
+	}
+	return c, true
+}
+
+// mayEnd reports whether this host may tell the end of a problem. Some problems are seen by one host only, so the end is
+// left to the host that has told it, or the others would contradict it every minute. A suspect host still runs, and still tells.
+func (j judge) mayEnd(told api.ToldAlert) bool {
+	tellerIsSilent := j.now.Sub(told.Told) > j.remind+tellerGrace
+	tellerIsSuspect := j.listed[describe.NewProblem(api.SubjectMember, told.By, "", "").Key].Condition == api.ConditionSuspect
+	tellerIsGone := !slices.Contains(j.Alive, told.By) && !slices.Contains(j.Rebooting, told.By) && !tellerIsSuspect
+	return isRecorded(told.Kind) || told.By == j.Node || tellerIsSilent || tellerIsGone
 }
 
 // confirmed returns the changes that need not last, or that are also among the earlier ones.
 func confirmed(changes, earlier []change) []change {
-	return slices.DeleteFunc(slices.Clone(changes), func(c change) bool {
-		return c.mustLast() && !slices.ContainsFunc(earlier, func(e change) bool { return e.alert.Key == c.alert.Key && e.ends == c.ends })
-	})
-}
-
-// apply returns open after changes have been told.
-func apply(open []api.ToldAlert, changes []change) []api.ToldAlert {
-	open = slices.Clone(open)
-	for _, c := range changes {
-		open = slices.DeleteFunc(open, func(told api.ToldAlert) bool { return told.Key == c.alert.Key })
-		if !c.ends && c.verb != notice {
-			open = append(open, c.alert)
-		}
+	type line struct {
+		verb verb
+		key  string
 	}
-	return open
+	wasSeen := map[line]bool{}
+	for _, c := range earlier {
+		wasSeen[line{c.verb, c.alert.Key}] = true
+	}
+	return slices.DeleteFunc(slices.Clone(changes), func(c change) bool { return c.mustLast() && !wasSeen[line{c.verb, c.alert.Key}] })
 }

@@ -9,6 +9,6 @@ import (
 
 // Other systems have neither flock nor process groups.
 
-func lockFile(*os.File) {}
+func tryLock(*os.File) bool { return true }
 
-func killWithChildren(*exec.Cmd) {}
+func isolate(*exec.Cmd) {}
