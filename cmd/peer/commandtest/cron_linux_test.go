@@ -119,14 +119,14 @@ func TestCronPrintsAClashOfNamesButNotTheMoveFromPeerJob(t *testing.T) {
 	s.wantFile("first", "old\n")
 	s.wantFile("second", "new\n")
 	s.cron("c", "# peer: second\n* * * * * other\n").wantEnd(exit.Timeout,
-		"peer cron: second: COMMAND did not run, because another command on b has taken the name second; *`peer cron --now second FILE`\n")
+		"peer: cron: second: COMMAND did not run, because another command on b has taken the name second; *`peer cron --now second FILE`\n")
 }
 
 func TestCronTellsAnOutageOnceForAllJobs(t *testing.T) {
 	s := newCronSite(t, 0)
 	s.redis.Shutdown()
 	s.cron("a", "# peer: x --connect-wait 1s\n* * * * * true\n# peer: y --connect-wait 1s\n* * * * * true\n").
-		wantEnd(exit.Unavailable, "peer cron: x, y did not run on this host: redis *refused*\n")
+		wantEnd(exit.Unavailable, "peer: cron: x: redis *refused*; so x, y did not run on this host\n")
 	s.cron("a", "# peer: x\n0 0 31 2 * true\n").wantEnd(0, "")
 }
 

@@ -61,7 +61,7 @@ func Run(orders []Order, caller environ.List, out *output.Printer) error {
 		return exit.BySignal(c.stop)
 	}
 	for _, line := range summarize(results) {
-		c.out.Note("%s", line)
+		fmt.Fprintln(c.out.Stderr, "peer:", output.Sanitize(line))
 	}
 	if i := slices.IndexFunc(results, func(r result) bool { return r.Code != exit.OK }); i >= 0 {
 		return exit.WithCode(results[i].Code, nil)
@@ -100,7 +100,7 @@ func (c *call) forwardSignals() (stop func()) {
 func (c *call) run(o Order) result {
 	r, err := c.runProcess(o)
 	if err != nil {
-		r = result{Code: exit.Failed, Message: err.Error()}
+		r = result{Code: exit.Failed, Message: fmt.Sprintf("%s: %v", o.Title(), err)}
 	}
 	r.name = o.Name
 	return r
@@ -180,14 +180,14 @@ func summarize(results []result) (lines []string) {
 			undecided = append(undecided, r.name)
 			cause = cmp.Or(cause, r.Message)
 		default:
-			lines = append(lines, r.name+": "+r.Message)
+			lines = append(lines, r.Message)
 		}
 	}
 	if more := len(undecided) - maxNamed; more > 0 {
 		undecided = append(undecided[:maxNamed], fmt.Sprintf("and %d more", more))
 	}
 	if cause != "" {
-		lines = append(lines, fmt.Sprintf("%s did not run on this host: %s", strings.Join(undecided, ", "), cause))
+		lines = append(lines, fmt.Sprintf("%s; so %s did not run on this host", cause, strings.Join(undecided, ", ")))
 	}
 	return lines
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
@@ -46,13 +45,16 @@ func OrderFor(job crontab.Job, caller environ.List, due time.Time) Order {
 	return o
 }
 
+// Title returns how messages about the job begin.
+func (o Order) Title() string { return "cron: " + o.Name }
+
 // CheckDir returns an error if the job cannot start in its directory.
 func (o Order) CheckDir() error {
 	if o.Dir == "" {
 		return nil
 	}
 	if _, err := os.Stat(o.Dir + "/."); err != nil {
-		return exit.WithCode(exit.NotRunnable, fmt.Errorf("the job cannot run in HOME, which is %s: %w", o.Dir, errors.Unwrap(err)))
+		return exit.WithCode(exit.NotRunnable, fmt.Errorf("%s: the job cannot run in HOME, which is %s: %w", o.Title(), o.Dir, errors.Unwrap(err)))
 	}
 	return nil
 }
@@ -98,7 +100,7 @@ func Serve(run func(Order, runner.Streams) error) int {
 		code, isQuiet := exit.CodeOf(err)
 		r.Code = code
 		if !isQuiet {
-			r.Message = strings.TrimPrefix(err.Error(), "cron: ")
+			r.Message = err.Error()
 		}
 	}
 	_ = gob.NewEncoder(os.Stdout).Encode(r) // peer cron may have been killed
