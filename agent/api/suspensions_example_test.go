@@ -30,10 +30,14 @@ func ExampleClient_Suspend() {
 		return
 	}
 	fmt.Println("stopped for the", suspension.Reason)
-	fmt.Println(client.Resume(ctx, "scheduler"))
+
+	all, _ := client.Suspensions(ctx)
+	for _, s := range all.Suspensions {
+		fmt.Println("resume", s.Name, client.Resume(ctx, s.Name))
+	}
 	// Output:
 	// stopped for the migration
-	// <nil>
+	// resume scheduler <nil>
 }
 
 // A dashboard shows the jobs, and what is wrong.

@@ -14,8 +14,8 @@ const clockSkew = 30 * time.Second
 
 // stored is a Schedule in the history, as JSON.
 type stored struct {
-	Cron          string `json:"cron,omitempty"` // empty for a duration
-	MinHoldMS     int64  `json:"at_least_ms,omitempty"`
+	Cron      string `json:"cron,omitempty"` // empty for a duration
+	MinHoldMS int64  `json:"at_least_ms,omitempty"`
 	// MaxDelayMS is how long a start may be held up: by --connect-wait, and by a random range in Cron.
 	MaxDelayMS int64 `json:"connect_wait_ms,omitempty"`
 	storedZone

@@ -37,7 +37,7 @@ type Request struct {
 	Names []string
 	// KeepsOpenEnded leaves a suspension without an end as it is, so that a passing maintenance gives it none.
 	KeepsOpenEnded bool
-	Wait  time.Duration // negative for no limit
+	Wait           time.Duration // negative for no limit
 	// Note shows a message about the progress, and Stopped reports that nothing runs under a name any more.
 	Note    func(format string, args ...any)
 	Stopped func(name string)
