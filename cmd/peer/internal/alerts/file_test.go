@@ -28,7 +28,7 @@ func TestFileOfVersion1OpensAndThenChangesWithoutNewSpace(t *testing.T) {
 	}
 	before, _ := os.Stat(f.Path)
 	for _, count := range []int{20, 0} {
-		_ = f.update(func() (hostLog, error) { return hostLog{book: book{Open: make([]api.ToldAlert, count)}}, nil })
+		_ = f.update(func() (hostLog, error) { return hostLog{Open: make([]api.ToldAlert, count)}, nil })
 		after, _ := os.Stat(f.Path)
 		if !os.SameFile(before, after) || after.Size() != before.Size() || len(f.read().Open) != count {
 			t.Errorf("the file has %d bytes and %d problems, want the same file of %d bytes with %d", after.Size(), len(f.read().Open), before.Size(), count)
