@@ -59,3 +59,16 @@ func TestVanishedLeaderWithoutASuccessorIsDatedByItsStart(t *testing.T) {
 		t.Errorf("Latest = %q, want %q", row.Latest, want)
 	}
 }
+
+func TestShardsThatShareAFenceKeepTheirOwnStates(t *testing.T) {
+	terms := []api.Run{runBetween("mail/0", "a", 15, 0, api.RunRunning, 0, ""), runBetween("mail/1", "a", 15, 0, api.RunRunning, 0, "")}
+	set := api.ShardSet{Name: "mail", State: api.WorkUnhealthy, Shards: []api.Shard{owner(0, terms[0]), owner(1, terms[1])}, Hosts: []api.ShardHost{candidate("a", 2)}}
+	set.Shards[0].WorkState = api.WorkUnhealthy
+	v := web.NewView(web.Snapshot{
+		Query: web.Query{Kind: web.KindElection, Name: "mail"}, Status: api.Status{AsOf: asOf},
+		Shards: api.Shards{Elections: []api.ShardSet{set}}, History: api.History{Runs: terms},
+	})
+	if runs := v.Detail.Tables[1].Rows; runs[0].State != "failed" || runs[1].State != "alive" {
+		t.Errorf("the runs are %s and %s, want failed and alive", runs[0].State, runs[1].State)
+	}
+}

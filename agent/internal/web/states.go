@@ -6,6 +6,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/app/elector"
 )
 
 // iconOf returns the value of Timeline.State or Row.State for the agent's verdict on work.
@@ -17,8 +18,8 @@ func iconOf(state api.WorkState) string {
 
 // A holder identifies a run that has not ended.
 type holder struct {
-	node  string
-	fence uint64
+	lock  string
+	fence uint64 // locks that are granted together share it
 }
 
 // statesOfHolders returns the agent's verdicts on the runs of jobs, leaders and shards that have not ended.
@@ -26,12 +27,15 @@ func statesOfHolders(s Snapshot) map[holder]api.WorkState {
 	states := map[holder]api.WorkState{}
 	for _, job := range s.Jobs {
 		if r := job.Running; r != nil {
-			states[holder{r.Node, r.Fence}] = describe.RunState(job)
+			states[holder{r.Name, r.Fence}] = describe.RunState(job)
 		}
 	}
 	for _, set := range slices.Concat(s.RecordedShards, s.Shards.Elections) { // gossip also knows the checks
 		for _, shard := range set.Shards {
-			states[holder{shard.Node, shard.Fence}] = shard.WorkState
+			states[holder{elector.LockName(set.Name, len(set.Shards), shard.Shard), shard.Fence}] = shard.WorkState
+		}
+		if len(set.Shards) == 1 { // a leader looks like a single shard
+			states[holder{set.Name, set.Shards[0].Fence}] = set.Shards[0].WorkState
 		}
 	}
 	return states
@@ -39,7 +43,7 @@ func statesOfHolders(s Snapshot) map[holder]api.WorkState {
 
 // stateOfRun returns the icon of r, and a suffix for its note.
 func (b timelineBuilder) stateOfRun(r api.Run) (icon, note string) {
-	state, isJudged := b.holders[holder{r.Node, r.Fence}]
+	state, isJudged := b.holders[holder{r.Name, r.Fence}]
 	switch {
 	case r.Outcome != api.RunRunning:
 		return runState(r), ""
@@ -54,7 +58,7 @@ func (b timelineBuilder) stateOfRun(r api.Run) (icon, note string) {
 
 // isInDoubt reports whether r has not ended, but may have died.
 func (b timelineBuilder) isInDoubt(r api.Run) bool {
-	state, isJudged := b.holders[holder{r.Node, r.Fence}]
+	state, isJudged := b.holders[holder{r.Name, r.Fence}]
 	hostHasFailed := !isJudged && b.hosts[r.Node] == api.StateFailed
 	return r.Outcome == api.RunRunning && (state == api.WorkUnconfirmed || hostHasFailed)
 }
