@@ -26,7 +26,7 @@ func (s Snapshot) doubtAbout(hold lockclient.Hold) string {
 	lostAt, wasLost := s.HostLosses[hold.Node]
 	switch {
 	case wasLost && lostAt.After(s.holdsRead.Add(-age)):
-		return "the host " + hold.Node + " has failed or gone missing, and no renewal of its lease has been seen since"
+		return "the host " + hold.Node + " failed or went missing, and no renewal of its lease has been seen since"
 	case !hidesRenewals && age > renewalLimit(hold.TTL):
 		return "its lease has not been renewed for " + text.ShortDuration(age)
 	}
