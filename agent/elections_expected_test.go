@@ -186,5 +186,8 @@ func TestEveryShardIsExaminedForFailures(t *testing.T) {
 		if err != nil || set.State != api.WorkFailing || set.Shards[11].WorkState != api.WorkFailing || set.Shards[10].WorkState != api.WorkRunning {
 			w.Errorf("ShardSet = %+v, %v; want the election and only its shard 11 failing", set, err)
 		}
+		if brief, err := n.Client().BriefShards(w.Context()); err != nil || brief.Elections[0].State != "" {
+			w.Errorf("BriefShards = %+v, %v; want the election without a state", brief, err)
+		}
 	})
 }

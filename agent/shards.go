@@ -12,17 +12,15 @@ type electionsBackend struct {
 	monitor *monitor
 }
 
-// Shards adds the state of each election and shard to what gossip shows.
-func (b electionsBackend) Shards() (api.Shards, error) {
-	shards, err := b.Elections.Shards()
-	if err != nil || len(shards.Elections) == 0 {
-		return shards, err
+// SetStates adds the state of each election and shard to what gossip shows.
+func (b electionsBackend) SetStates(sets []api.ShardSet) {
+	if len(sets) == 0 {
+		return
 	}
 	inRedis := b.monitor.locks.readExpected()
 	problems := b.monitor.buildStatus(inRedis).Verdict.Problems
 	failedChecks := election.FailedChecks(b.monitor.membership.resolver.View())
-	for i, set := range shards.Elections {
-		inRedis.JudgeElection(&shards.Elections[i], failedChecks[set.Name], problems)
+	for i, set := range sets {
+		inRedis.JudgeElection(&sets[i], failedChecks[set.Name], problems)
 	}
-	return shards, nil
 }

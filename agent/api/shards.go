@@ -80,6 +80,13 @@ func (c *Client) Shards(ctx context.Context) (Shards, error) {
 	return get[Shards](ctx, c, "/v1/shards", nil, 0)
 }
 
+// BriefShards is like Shards, but may leave out the states, for which the agent reads Redis. Use it for polling.
+func (c *Client) BriefShards(ctx context.Context) (Shards, error) {
+	variant := *c
+	variant.minimal = true
+	return variant.Shards(ctx)
+}
+
 // ShardSet returns the owners of the shards of one election. If it has no candidates, the
 // error is a *Problem of kind KindNoElection.
 func (c *Client) ShardSet(ctx context.Context, name string) (ShardSet, error) {

@@ -117,6 +117,7 @@ func (a pageAPI) view(ctx context.Context, q web.Query) web.View {
 	snap.Services = services
 	snap.ServicesProblem = toProblem(err)
 	snap.Shards, _ = a.agent.Elections.Shards() // ServicesProblem already reports the same error
+	a.agent.Elections.SetStates(snap.Shards.Elections)
 	if hasRedis {
 		var history pageHistory
 		var wg sync.WaitGroup

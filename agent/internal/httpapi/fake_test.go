@@ -202,6 +202,8 @@ func toAgent(a fullAgent) httpapi.Agent {
 // fakeElections has no elections. The election routes are tested in package agent.
 type fakeElections struct{ httpapi.Elections }
 
+func (fakeElections) SetStates([]api.ShardSet) {}
+
 func (fakeElections) Shards() (api.Shards, error) {
 	return api.Shards{Elections: []api.ShardSet{}}, nil
 }

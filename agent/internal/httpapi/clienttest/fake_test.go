@@ -163,6 +163,8 @@ type fakeElections struct {
 	agent *fakeAgent
 }
 
+func (fakeElections) SetStates([]api.ShardSet) {}
+
 func (f fakeElections) Shards() (api.Shards, error) {
 	f.agent.mu.Lock()
 	defer f.agent.mu.Unlock()

@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -19,13 +18,15 @@ func checkCandidate(ctx context.Context, c *api.Client, name string) error {
 		return err
 	}
 	errNone := fmt.Errorf("%s has no candidate in the election %s", self.Node, name)
-	set, err := c.ShardSet(ctx, name)
-	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindNoElection {
-		return errNone
-	}
+	all, err := c.BriefShards(ctx) // every host's probe calls this
 	if err != nil {
 		return err
 	}
+	i := slices.IndexFunc(all.Elections, func(set api.ShardSet) bool { return set.Name == name })
+	if i < 0 {
+		return errNone
+	}
+	set := all.Elections[i]
 	host, found := lockinfo.CandidateOfHost(set, self.Node)
 	switch {
 	case slices.ContainsFunc(set.Conflicts, func(c api.ShardConflict) bool { return c.Node == self.Node }):
