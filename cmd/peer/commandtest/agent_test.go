@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -25,6 +26,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/lifecycle"
 	"github.com/peerhq/peer/cmd/peer/internal/locate"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
@@ -124,11 +126,12 @@ func TestShellCommandNamesTheExecutable(t *testing.T) {
 // is passed.
 func TestStatusTruncatesLongLists(t *testing.T) {
 	var s api.Status
+	s.Verdict.Problems = slices.Repeat([]api.StatusProblem{{Text: "in the headline", Outage: true}}, describe.MaxHeadlineReasons)
 	var names []string
 	for i := range 250 {
 		name := fmt.Sprintf("n%d", i)
 		names = append(names, name)
-		s.Verdict.Reasons = append(s.Verdict.Reasons, name+" failed")
+		s.Verdict.Problems = append(s.Verdict.Problems, api.StatusProblem{Text: name + " failed", Outage: true})
 		s.Cluster.Seeds = append(s.Cluster.Seeds, api.StatusSeed{Addr: name, LastError: "refused"})
 		s.Cluster.Unseen = append(s.Cluster.Unseen, api.StatusUnseen{Name: name})
 	}
