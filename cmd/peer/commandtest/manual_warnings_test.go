@@ -42,7 +42,11 @@ func warningSections() string {
 				continue
 			}
 			weight := map[warning.Severity]string{warning.Outage: " (outage)", warning.Attention: " (alert)"}[f.Severity]
-			fmt.Fprintf(&b, "- `%s`: %s%s\n", f.Code, f.Meaning, weight)
+			entry := fmt.Sprintf("- `%s`: %s", f.Code, f.Meaning)
+			if weight != "" && len(entry+weight) > 100 { // the width of the manual
+				entry += "\n "
+			}
+			b.WriteString(entry + weight + "\n")
 		}
 	}
 	return b.String()

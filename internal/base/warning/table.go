@@ -100,7 +100,7 @@ var (
 	UDPBlocked = row(Warnings, "udp_blocked", "Other members respond only over TCP, which gossip now uses instead.", Traits{})
 	Unwatched  = row(Warnings, "unwatched", "Redis has lost the runs of jobs or elections, which have not run since.",
 		Traits{Severity: Attention, Rank: RankRedundancy, Headline: "Redis has lost the history of runs"})
-	WatchLimit = row(Warnings, "watch_limit", "The agents watch as many jobs and elections as they can, so a new one is not watched.",
+	WatchLimit = row(Warnings, "watch_limit", "The agents cannot watch any further job or election.",
 		Traits{Severity: Attention, Rank: RankRedundancy, Headline: "no further job or election can be watched"})
 )
 
