@@ -22,9 +22,10 @@ type Alerts struct {
 	// FirstHand has the keys of the problems that this agent can vouch for although it sees too few members, such as
 	// a service whose instance on this host is critical.
 	FirstHand []string `json:"first_hand,omitempty"`
-	// Degraded and Suspensions are those of the status.
-	Degraded    []DegradedService `json:"degraded,omitempty"`
-	Suspensions []Suspension      `json:"suspensions,omitempty"`
+	// Degraded lists the services that have failed instances, as in the status.
+	Degraded []DegradedService `json:"degraded,omitempty"`
+	// Suspensions lists the suspensions in force, as in the status.
+	Suspensions []Suspension `json:"suspensions,omitempty"`
 }
 
 // AlertLogVersion is the format of an AlertLog in Redis. Version 1 lacks Untold, Ended, and the optional fields of a
@@ -40,7 +41,7 @@ type AlertLog struct {
 	// LossTold is set once the recipient knows that the log before this one was lost.
 	LossTold bool        `json:"loss_told,omitempty"`
 	Open     []ToldAlert `json:"open,omitempty"`
-	// Untold has the problems whose message could not be sent. Their Told is when that was first tried.
+	// Untold has the problems whose message could not be sent. Each is dated by the first try.
 	Untold []ToldAlert `json:"untold,omitempty"`
 	// Ended has the times at which problems have ended within the last hour, by their keys.
 	Ended map[string]time.Time `json:"ended,omitempty"`

@@ -129,7 +129,10 @@ var operations = map[string]operation{
 		id: "own", summary: "Report which shards a candidate on this host owns", body: api.OwnRequest{}, answer: struct{}{},
 		fails: []api.Kind{api.KindNotPossible},
 	},
-	"GET /v1/shards":        {id: "shards", summary: "Who owns the shards of each election", answer: api.Shards{}},
+	"GET /v1/shards": {
+		id: "shards", summary: "Who owns the shards of each election", answer: api.Shards{},
+		more: "With the request header `Prefer: return=minimal`, `work_state` may be left out, which saves the agent a call to Redis.",
+	},
 	"GET /v1/shards/{name}": {id: "shardSet", summary: "Who owns the shards of one election", answer: api.ShardSet{}, fails: []api.Kind{api.KindNoElection}},
 
 	"GET /v1/sd/prometheus": {id: "prometheus", summary: "Targets for the HTTP service discovery of Prometheus", answer: []targetGroup{}},
