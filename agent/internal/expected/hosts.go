@@ -1,7 +1,9 @@
 package expected
 
 import (
+	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -31,12 +33,25 @@ func (l *HostLog) Observe(e cluster.Event, v *cluster.View) {
 	case e.Member.State != cluster.Failed:
 		return
 	}
+	l.note(e.Member.Name, e.At)
+}
+
+// NoteBoot notes when this agent's own host was started, which no work has survived. It does nothing without /proc.
+func (l *HostLog) NoteBoot(self string) {
+	text, _ := os.ReadFile("/proc/uptime")
+	var seconds float64
+	if _, err := fmt.Sscan(string(text), &seconds); err == nil {
+		l.note(self, time.Now().Add(-time.Duration(seconds*float64(time.Second))))
+	}
+}
+
+func (l *HostLog) note(name string, at time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.lostAt == nil {
 		l.lostAt = map[string]time.Time{}
 	}
-	l.lostAt[e.Member.Name] = e.At
+	l.lostAt[name] = at
 	if len(l.lostAt) > maxLosses {
 		times := slices.SortedFunc(maps.Values(l.lostAt), time.Time.Compare)
 		maps.DeleteFunc(l.lostAt, func(_ string, at time.Time) bool { return !at.After(times[maxLosses/4]) })

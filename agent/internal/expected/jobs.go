@@ -1,6 +1,8 @@
 package expected
 
 import (
+	"slices"
+
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/lockclient"
@@ -77,9 +79,13 @@ func (s Snapshot) job(n Name) api.Job {
 	}
 	if runs[0].Outcome == lockclient.RunRunning {
 		job.Running = new(lockinfo.APIRun(runs[0]))
-		if hold, isHeld := s.holdOf(n.Name, runs[0].Fence); isHeld { // otherwise it has ended since its run was read
+		if hold, isKept := s.holdOrRemainsOf(n.Name, runs[0].Fence); isKept { // otherwise it has ended since its run was read
 			job.Unconfirmed = s.doubtAbout(hold)
 		}
+	}
+	// A run by hand before the first scheduled one leaves no summary.
+	if i := slices.IndexFunc(runs, succeeded); i >= 0 && job.LastSuccess == nil {
+		job.LastSuccess = new(runs[i].Ended)
 	}
 	return job
 }

@@ -25,6 +25,8 @@ func (s Snapshot) doubtAbout(hold lockclient.Hold) string {
 	}
 	lostAt, wasLost := s.HostLosses[hold.Node]
 	switch {
+	case hold.Released:
+		return "its process has left no end, and only --at-least keeps its lock"
 	case wasLost && lostAt.After(s.holdsRead.Add(-age)):
 		return "the host " + hold.Node + " failed or went missing, and no renewal of its lease has been seen since"
 	case !hidesRenewals && age > renewalLimit(hold.TTL):
@@ -53,8 +55,14 @@ func (s *Snapshot) readHolds(ctx context.Context, c *lockclient.Client, further 
 
 // holdOf returns the hold of lock that has this fence, unless its holder has released it.
 func (s Snapshot) holdOf(lock string, fence uint64) (hold lockclient.Hold, isHeld bool) {
+	hold, isKept := s.holdOrRemainsOf(lock, fence)
+	return hold, isKept && !hold.Released
+}
+
+// holdOrRemainsOf also returns a hold that has been released, but that its minimum hold time keeps.
+func (s Snapshot) holdOrRemainsOf(lock string, fence uint64) (hold lockclient.Hold, isKept bool) {
 	for _, hold := range s.holds[lock] {
-		if hold.Fence == fence && !hold.Released {
+		if hold.Fence == fence {
 			return hold, true
 		}
 	}

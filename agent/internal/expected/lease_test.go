@@ -97,3 +97,15 @@ func TestHostLogKeepsOnlyTheNewestLosses(t *testing.T) {
 		t.Errorf("the log has %d losses, want at most %d, including the newest", len(losses), maxLosses)
 	}
 }
+
+// The job's process was killed, and its guard has released the lock.
+func TestJobThatOnlyItsMinimumHoldKeepsIsUnconfirmed(t *testing.T) {
+	run := running("a", time.Minute)
+	s := Snapshot{
+		At: now, holdsRead: now, Names: []Name{{Name: "x", Kind: lockclient.KindPeriodic, Runs: []runs{{run}}}},
+		holds: map[string][]lockclient.Hold{"x": {{Node: "a", Since: run.Started, TTL: time.Minute, ExpiresIn: hour, Released: true}}},
+	}
+	if job := s.Jobs().Jobs[0]; job.State != api.WorkUnconfirmed {
+		t.Errorf("the job is %s, want unconfirmed", job.State)
+	}
+}
