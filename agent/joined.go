@@ -9,6 +9,8 @@ import (
 	"github.com/peerhq/peer/agent/internal/gossipfault"
 	"github.com/peerhq/peer/agent/internal/status"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
@@ -40,6 +42,27 @@ func (ms *membership) knowsJury() bool {
 		return true
 	}
 	return time.Since(ms.started) >= dialWait && !knowsOthers(ms.cluster.View(), cs)
+}
+
+// uncomparedWarnings reports a host whose locks have been waiting for a remembered member for longer than a start takes.
+// It may well be ready, because members that have stopped cleanly do not delay that.
+func (ms *membership) uncomparedWarnings(backend api.LockBackend) []api.Warning {
+	if !backend.Uncompared || time.Since(ms.started) < dialWait || ms.cfg.AloneAfter > 0 {
+		return nil
+	}
+	cs := ms.cluster.Stats()
+	if cs.Joined || len(cs.Unseen) == 0 {
+		return nil
+	}
+	var names []string
+	for _, m := range cs.Unseen {
+		names = append(names, m.Name)
+	}
+	return []api.Warning{{
+		Code: warning.RedisUncompared,
+		Text: "new locks wait until this host has compared its Redis with that of a member that it remembers: " + describe.ShortList(names),
+		Fix:  "start one of them; if they are gone for good, run " + hint.Command("peer forget %s", names[0]) + " for each, or set alone_after",
+	}}
 }
 
 // knowsOthers reports whether the agent sees or remembers another member, or has a seed that may be one.

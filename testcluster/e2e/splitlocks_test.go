@@ -213,6 +213,30 @@ func TestLoneHostGrantsLocksAfterItHasWaitedForMembersThatDialIt(t *testing.T) {
 	})
 }
 
+// The cluster has shrunk to its first host, which is ready without the other one.
+func TestHostThatWaitsForAMemberThatHasLeftNamesIt(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		nodes := startWithPrefixes(w, "aa")
+		w.Sleep(10 * time.Second)
+		nodes[1].Leave()
+		w.Sleep(10 * time.Second)
+		n := nodes[0]
+		n.Stop()
+		n.Restart(func(s *testcluster.Spec) { s.Config = func(c *agent.Config) { c.Redis.Prefix = "b" } })
+		w.Sleep(15 * time.Second)
+		if v := w.Status(n).Verdict; v.OK || !strings.Contains(v.Problems[0].Fix, "`peer forget n1`") {
+			w.Errorf("the verdict = %+v, want an outage whose fix names n1", v)
+		}
+		if err := n.Client().Forget(w.Context(), "n1"); err != nil {
+			w.Fatal(err)
+		}
+		w.Sleep(time.Second)
+		if got, v := granting(w, n), w.Status(n).Verdict; got != "+" || !v.OK {
+			w.Errorf("after the fix, the result is %s and the verdict %+v, want + and ok", got, v)
+		}
+	})
+}
+
 // All hosts have the first one as their seed. It returns with the wrong prefix, either with its data dir and without
 // seeds, or rebuilt.
 func TestFirstHostWithTheWrongRedisNeverGrantsALock(t *testing.T) {

@@ -152,8 +152,9 @@ var (
 	RedisTLS     = row(RedisFindings, "redis_tls", "Redis does not use TLS, or a certificate was refused.",
 		Traits{Severity: Attention, Rank: RankNoLocks, Headline: "this host cannot log in to Redis", Disproves: LocksWork})
 	RedisTooManyClients = row(RedisFindings, "redis_too_many_clients", "Redis has reached its maxclients.", Traits{})
-	RedisUncompared     = row(RedisFindings, "redis_uncompared", "This host has yet to compare its Redis with that of the other members.", Traits{})
-	RedisUnknownHost    = row(RedisFindings, "redis_unknown_host", "The host name of Redis does not resolve.", Traits{})
-	RedisUnsupported    = row(RedisFindings, "redis_unsupported", "Redis is a Cluster, or it or a proxy lacks a command that locks need.", Traits{})
-	RedisWrongType      = row(RedisFindings, "redis_wrong_type", "Another program uses one of peer's keys in Redis.", Traits{})
+	RedisUncompared     = row(RedisFindings, "redis_uncompared", "This host has yet to compare its Redis with that of the other members.",
+		Traits{Severity: Outage, Rank: RankNoLocks, Headline: "this host grants no locks", HiddenBy: NotReady, Doctor: Retests})
+	RedisUnknownHost = row(RedisFindings, "redis_unknown_host", "The host name of Redis does not resolve.", Traits{})
+	RedisUnsupported = row(RedisFindings, "redis_unsupported", "Redis is a Cluster, or it or a proxy lacks a command that locks need.", Traits{})
+	RedisWrongType   = row(RedisFindings, "redis_wrong_type", "Another program uses one of peer's keys in Redis.", Traits{})
 )
