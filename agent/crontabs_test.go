@@ -97,7 +97,11 @@ func TestErrorsAndLastingDifferencesInCrontabsAreProblems(t *testing.T) {
 		w.Sleep(5 * time.Second)
 		state := jobsAndProblems(w, a)
 		declare(w, b, "line 3: the job has no name")
+		declare(w, a, "line 7: the job has no name")
 		waitForValue(w, 0, "warning/cron_error", state)
+		if text := w.Status(a).Verdict.Problems[0].Text; !strings.Contains(text, "on a, line 7") || !strings.Contains(text, "on b, line 3") {
+			w.Errorf("the problem = %q, want the error of each file", text)
+		}
 		for range 16 {
 			declare(w, a, "", "backup 0 0 1 7 *")
 			declare(w, b, "", "backup 0 0 2 7 *")

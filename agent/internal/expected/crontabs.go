@@ -15,8 +15,12 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// maxDeploy is how long the hosts may have different schedules for a job while its file is being deployed.
-const maxDeploy = time.Hour
+const (
+	// maxDeploy is how long the hosts may have different schedules for a job while its file is being deployed.
+	maxDeploy = time.Hour
+	// maxExamples bounds the errors or schedules that one warning quotes.
+	maxExamples = 3
+)
 
 // addDeclared gives the jobs their declared schedules, and adds those that the history does not know.
 func (s *Snapshot) addDeclared(crontabs declared.State) {
@@ -41,16 +45,19 @@ func mistakeWarnings(files []declared.File) []api.Warning {
 		return nil
 	}
 	slices.SortFunc(files, func(a, b declared.File) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.User, b.User)) })
-	var nodes []string
+	var nodes, examples []string
 	for _, f := range files {
 		nodes = append(nodes, f.Node)
+		isNew := !slices.ContainsFunc(examples, func(e string) bool { return strings.HasSuffix(e, f.FirstMistake) })
+		if isNew && len(examples) < maxExamples {
+			examples = append(examples, fmt.Sprintf("for the user %s on %s, %s", f.User, f.Node, f.FirstMistake))
+		}
 	}
-	first := files[0]
 	return []api.Warning{{
 		Code: warning.CronError,
-		Text: withoutBackticks(fmt.Sprintf("a file of peer cron has errors on %s, so some jobs do not run there; the first, for the user %s on %s: %s",
-			describe.ShortList(slices.Compact(nodes)), first.User, first.Node, first.FirstMistake)),
-		Fix: "run `peer cron --check FILE` there, and correct the lines that it lists",
+		Text: withoutBackticks(fmt.Sprintf("a file of peer cron has errors on %s, so some jobs do not run there: %s",
+			describe.ShortList(slices.Compact(nodes)), strings.Join(examples, "; "))),
+		Fix: "run `peer cron --check FILE` there, and correct the lines that it lists; a file that is no longer called drops out after five minutes",
 	}}
 }
 
@@ -76,7 +83,7 @@ func scheduleWarnings(crontabs declared.State, periods map[string][]declared.Per
 	return []api.Warning{{
 		Code: warning.CronDiffers,
 		Text: withoutBackticks(fmt.Sprintf("the hosts have different schedules for %s, which may all run: %s has %s",
-			describe.ShortList(names), names[0], strings.Join(example[:min(len(example), 4)], ", and "))),
+			describe.ShortList(names), names[0], strings.Join(example[:min(len(example), maxExamples)], ", and "))),
 		Fix: "copy the same file to all hosts, and give them one time zone, or set CRON_TZ in the file",
 	}}
 }

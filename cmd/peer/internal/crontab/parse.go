@@ -99,7 +99,8 @@ func (p *parser) parseMarker(words []string) {
 func (p *parser) dropMarker() {
 	if m := p.marker; m != nil && m.isValid {
 		p.Mistakes = append(p.Mistakes, Mistake{
-			Line: m.line, Job: m.name, Text: "no job line follows the marker of " + m.name, Fix: "put the job's line below it, or remove the marker",
+			Line: m.line, Job: m.name, Text: "no job line follows the marker of " + m.name,
+			Fix: "put the job's line below it, or remove the marker; to pause a job, use `peer suspend`",
 		})
 	}
 	p.marker = nil
@@ -159,7 +160,7 @@ func (p *parser) readJob(job *Job, line string) Mistake {
 	case arguments != "" && p.host.IsUserColumn(first, *job):
 		return Mistake{
 			Text: fmt.Sprintf("%s is a user and not a command, but this file has no column for a user", first),
-			Fix:  "remove that word, and run `peer cron` from that user's crontab",
+			Fix:  "remove that word, and run `peer cron` from that user's crontab; if it is a program, write its full path",
 		}
 	}
 	return p.checkVariables(*job)
