@@ -96,7 +96,7 @@ func (j judge) serviceOutcome(told api.ToldAlert, after string) (verb, string) {
 	case count > told.InRotation:
 		return resolved, has + " again" + after
 	}
-	return notice, has + ", no more than before, but its failed ones no longer count, as when they have expired or are drained"
+	return notice, has + ", no more than before; its failed ones have expired or are drained, or others have left the rotation meanwhile"
 }
 
 func (j judge) electionOutcome(name, after string) (verb, string) {
