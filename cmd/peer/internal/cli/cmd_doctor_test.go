@@ -53,7 +53,7 @@ func TestDoctorsHeadlineNamesWhatNeedsAttention(t *testing.T) {
 		"but some jobs or elections need attention":  {failedJob},
 		"but Redis needs attention":                  {{About: "redis", Warning: true, Kind: api.SubjectRedis}},
 		"but some of the notes below need attention": {failedJob, unhealthy},
-		"of the notes below need attention":          {{About: "runs", Warning: true}}, // v0.18.0 sends no kind
+		"of the notes below need attention":          {{About: "runs", Warning: true}},
 	} {
 		var table output.Table
 		drawDiagnosis(&table, api.Diagnosis{Notes: notes})
