@@ -5,13 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/alicebob/miniredis/v2/server"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/shard"
 	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
 )
@@ -188,6 +192,45 @@ func TestEveryShardIsExaminedForFailures(t *testing.T) {
 		}
 		if brief, err := n.Client().BriefShards(w.Context()); err != nil || brief.Elections[0].State != "" {
 			w.Errorf("BriefShards = %+v, %v; want the election without a state", brief, err)
+		}
+	})
+}
+
+// Prometheus scrapes every agent, so Redis pays for a status once per host.
+func TestStatusReadsEachStandbyOnlyOnce(t *testing.T) {
+	const standbys = 5
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		r := w.StartRedis()
+		n := w.Start(testcluster.Spec{Name: "p0", Redis: true})
+		locks, err := lockclient.Start(lockclient.Config{URL: "redis://" + r.Addr(), Dial: n.Dial})
+		if err != nil {
+			w.Fatal(err)
+		}
+		defer locks.Close()
+		lock, err := locks.Acquire(w.Context(), "mail")
+		if err != nil {
+			w.Fatal(err)
+		}
+		run := lockclient.RunReport{Name: "mail", Kind: lockclient.KindLeader, Fence: lock.Fence(), Outcome: lockclient.RunRunning}
+		if err := locks.RecordRun(w.Context(), run); err != nil {
+			w.Fatal(err)
+		}
+		startCandidate(w, n, "mail", api.Candidacy{}).Own([]api.Owned{{Fence: lock.Fence()}})
+		for range standbys {
+			go locks.Acquire(w.Context(), "mail")
+		}
+		w.Sleep(10 * time.Second)
+		var reads atomic.Int64
+		r.(*testredis.Simulated).Mini().Server().SetPreHook(func(_ *server.Peer, cmd string, args ...string) bool {
+			if cmd == "HGET" && args[0] == "peer:{mail}:w" {
+				reads.Add(1)
+			}
+			return false
+		})
+		w.Status(n)
+		w.Sleep(10 * time.Second) // the agent verifies its leader meanwhile
+		if got := reads.Load(); got != standbys {
+			w.Errorf("Redis read a standby %d times, want %d", got, standbys)
 		}
 	})
 }

@@ -20,7 +20,7 @@ const (
 	lookupTimeout = observeInterval / 2
 )
 
-// An InspectFunc reads a lock from Redis.
+// An InspectFunc reads the holders of a lock from Redis.
 type InspectFunc func(ctx context.Context, name string) (api.Lock, error)
 
 // A leaderLookup is the last read of the lock of an election in which gossip shows no leader.

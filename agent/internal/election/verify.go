@@ -54,7 +54,7 @@ type Verifier struct {
 	Election   string
 	Shards     int
 	ByOperator bool // the candidate was registered by an operator
-	// Inspect reads a lock from Redis. It is nil if the agent has no Redis configured.
+	// Inspect reads the holders of a lock from Redis. It is nil if the agent has no Redis configured.
 	Inspect  func(ctx context.Context, name string) (api.Lock, error)
 	Resolver *Resolver
 

@@ -45,7 +45,7 @@ func (s *Snapshot) readHolds(ctx context.Context, c *lockclient.Client, further 
 	}
 	slices.Sort(locks)
 	s.holdsRead = time.Now()
-	infos, err := lockclient.Private(private.LockOptions{}).InspectAll(ctx, c, slices.Compact(locks))
+	infos, err := lockclient.Private(private.LockOptions{}).InspectHolders(ctx, c, slices.Compact(locks))
 	s.holds = map[string][]lockclient.Hold{}
 	for _, info := range infos {
 		s.holds[info.Name] = info.Holds
