@@ -158,12 +158,15 @@ func TestLateRedisGetsNoFurtherConnections(t *testing.T) {
 		p.delayNext.Store(true)
 		slow := make(chan error)
 		go func() { slow <- lockOnce(t.Context(), c, "slow") }()
+		// The reply comes after a second. From then on, the calls may overlap again.
+		dials := make(chan int32, 1)
+		time.AfterFunc(time.Second, func() { dials <- p.dials.Load() })
 		time.Sleep(2 * p.roundTrip)
 		p.lockStaggered(t, c)
 		if err := <-slow; err != nil {
 			t.Error(err)
 		}
-		if got := p.dials.Load(); got > 0 {
+		if got := <-dials; got > 0 {
 			t.Errorf("the client opened %d further connections while a reply was late, want none", got)
 		}
 	})
