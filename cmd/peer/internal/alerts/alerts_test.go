@@ -136,8 +136,14 @@ func TestEndOfAFlappingProblemWaitsForFifteenHealthyMinutes(t *testing.T) {
 func TestBriefProblemsAndRebootsSendNothing(t *testing.T) {
 	withSite(t, func(s *site) {
 		s.hosts["c"].state = api.StateFailed
-		time.AfterFunc(14*time.Second, func() { s.hosts["c"].state = api.StateAlive })
+		returns := time.Now().Add(14 * time.Second)
+		s.beforeLook = func() {
+			if time.Now().After(returns) {
+				s.hosts["c"].state = api.StateAlive
+			}
+		}
 		s.expect("after a brief failure", "")
+		s.beforeLook = nil
 		s.hosts["c"].state = api.StateLeft
 		s.hosts["a"].warnings = []string{warning.RedisNoFailover}
 		s.expect("during a reboot", "")

@@ -36,6 +36,7 @@ type site struct {
 	mailerErr   error
 	remind      time.Duration
 	onMessage   func(body string) // also gets the messages that fail
+	beforeLook  func()            // runs whenever an agent is asked for its problems
 }
 
 type host struct {
@@ -106,6 +107,9 @@ type fakeAgent struct {
 }
 
 func (a fakeAgent) Alerts(context.Context) (api.Alerts, error) {
+	if a.beforeLook != nil {
+		a.beforeLook()
+	}
 	if a.hosts[a.name].agentDown {
 		return api.Alerts{}, &api.UnreachableError{Err: errors.New("connection refused")}
 	}
