@@ -31,6 +31,7 @@ type replicatedHost struct {
 func withMajority(h *host) replicatedHost {
 	r := replicatedHost{h, testredis.StartReplicated(h.T)}
 	h.agentEnv = append(h.agentEnv, "PEER_REDIS_URL=redis://"+r.servers.Addr(), "PEER_REDIS_MAJORITY_OF=3")
+	h.agentEnv = append(h.agentEnv, "PEER_ALONE_AFTER=1ms") // or a lone host with a new Redis waits for members that dial it
 	h.restartAgent(syscall.SIGTERM)
 	h.await("the agent has recorded the term", func() bool { return len(r.term()) == 3 })
 	r.tellPrimary("SET", "peer:term", fmt.Sprint(r.term()[0], " 3 ", time.Now().Add(-time.Hour).UnixMilli()))
