@@ -390,7 +390,8 @@ func describeStored(t *testing.T, p peer, release string) facts {
 	copyFiles(t, filepath.Join(release, "agent"), dir)
 	renewReports(t, dir)
 
-	a := p.start(t, dir, "a", storedIP, "--redis", redisURL)
+	// This Redis is new to the agent, and the member with which it would compare it is gone.
+	a := p.start(t, dir, "a", storedIP, "--redis", redisURL, "--alone-after", "1ms")
 	f.addMembersAndKeys("", a)
 	f.addHistory(a)
 	for _, lock := range list(at(a.await("GET /v1/locks").json, "locks")) {
