@@ -20,13 +20,13 @@ def orders() -> None:
     while not stopping.is_set():
         with agent.lock("orders", ttl=LOCK_TTL) as lock:
             signal.signal(signal.SIGTERM, lambda *_: stopping.set())
-            print("enters", lock.fence)
+            print("enters", time.time(), lock.fence)
             if pathlib.Path("/run/long-item").exists():
                 print("long item")
                 stopping.wait()
                 time.sleep(LOCK_TTL + 3)
             time.sleep(0.5)
-            print("leaves", lock.fence)
+            print("leaves", time.time(), lock.fence)
         signal.signal(signal.SIGTERM, signal.SIG_DFL)  # a wait for the lock may end at once
 
 
