@@ -256,6 +256,7 @@ func (c Config) backend() backend.Config {
 	b := backend.Config{
 		Redis: c.Redis, URL: c.URL, Username: c.Username, ServerName: c.ServerName, TLS: c.TLS, Files: c.files,
 		Dial: c.Dial, Lookup: c.lookup, Timeout: min(max(c.TTL, minCallTimeout), maxCallTimeout), MajorityOf: c.Servers(),
+		Replicates: c.WaitReplicas > 0,
 	}
 	if b.Dial == nil {
 		b.Dial = (&net.Dialer{KeepAlive: 15 * time.Second, Control: segment.LimitUnlessLocal}).DialContext

@@ -51,6 +51,8 @@ type Config struct {
 
 	// MajorityOf is not 0 if the caller relies on one primary and its replicas, see confirm.go.
 	MajorityOf int
+	// Replicates is set if the caller uses Replicate, whose WAITs need connections of their own.
+	Replicates bool
 
 	// The callbacks must not block, except ProbeWrite.
 	OnMessage func(payload string)

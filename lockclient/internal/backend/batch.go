@@ -167,7 +167,7 @@ func (s *Server) admit(l lane, now time.Time) int {
 			return 0
 		}
 		limit := maxOverlapping
-		if s.b.cfg.MajorityOf > 1 || s.b.cfg.Redis != nil { // the program needs its own pool too
+		if s.b.cfg.MajorityOf > 1 || s.b.cfg.Replicates || s.b.cfg.Redis != nil { // the program needs its own pool too
 			limit -= maxConcurrentWaits
 		}
 		return s.overlap.admit(queue, now, time.Duration(s.b.lastRoundTrip.Load()), limit)
