@@ -41,6 +41,17 @@ func idle(pid int) bool {
 	return true
 }
 
+// allThreadsStopped reports whether SIGSTOP has taken effect. Until then, a thread can still read an order.
+func allThreadsStopped(pid int) bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/status", pid))
+	for _, file := range threads {
+		if b, _ := os.ReadFile(file); !strings.Contains(string(b), "State:\tT") {
+			return false
+		}
+	}
+	return true
+}
+
 // The command gets exactly one TERM, even if the guard or the whole unit got one before the holder
 // acts.
 func TestStopDeliversExactlyOneTERM(t *testing.T) {
@@ -54,6 +65,7 @@ func TestStopDeliversExactlyOneTERM(t *testing.T) {
 	twice := func(g *guard.Guard) { // both signals reach the guard together, even if this test stalls
 		pid := parentOf(t, g.PID())
 		_ = syscall.Kill(pid, syscall.SIGSTOP)
+		testenv.Eventually(t, "the guard has stopped", func() bool { return allThreadsStopped(pid) })
 		passed(g)
 		passed(g)
 		_ = syscall.Kill(pid, syscall.SIGCONT)
