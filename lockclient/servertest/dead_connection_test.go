@@ -111,7 +111,7 @@ func TestCallsWithDeadConnectionsAreResent(t *testing.T) {
 // round trip takes longer than the 1.9 s between two renewals.
 func TestClientOpensFewConnectionsToSlowRedis(t *testing.T) {
 	slow.Simulation(t)
-	for rtt, limit := range map[time.Duration]int{time.Second: 0, 2500 * time.Millisecond: 20, 4 * time.Second: 12, 0: 150} {
+	for rtt, limit := range map[time.Duration]int{time.Second: 0, 2500 * time.Millisecond: 6, 4 * time.Second: 6, 0: 150} {
 		t.Run(rtt.String(), func(t *testing.T) {
 			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
 				f := &locktest.Firewall{}
