@@ -102,7 +102,7 @@ install_programs() {
 		mkdir -p "$cache/peer-ci/bin"
 		ln -sf "$cache/peer-ci-redis6/bin/redis-server" "$cache/peer-ci/bin/redis6-server"
 	fi
-	from_npm peer-ci-npm ajv@8.21.0 consul@2.0.1 express@5.3.0 jest@30.5.2 jest-environment-jsdom@30.5.2 \
+	from_npm peer-ci-npm ajv@8.21.0 consul@2.0.1 esbuild@0.28.2 express@5.3.0 jest@30.5.2 jest-environment-jsdom@30.5.2 \
 		msw@3.0.13 nock@15.0.7 pm2@7.1.5 vitest@5.1.2
 	from_npm peer-ci-next next@16.5.3 react@19.3.1 react-dom@19.3.1
 }
