@@ -51,7 +51,7 @@ func (b timelineBuilder) watchedJob(job api.Job) Timeline {
 func (b timelineBuilder) jobNote(job api.Job) string {
 	var facts []string
 	if describe.ToneOf(job.State) >= describe.ToneWarn {
-		facts = append(facts, sanitize(describe.WorkState(job.State)))
+		facts = append(facts, sanitize(string(job.State)))
 	}
 	if attempt := describe.Attempt(job); attempt != "" {
 		facts = append(facts, attempt)

@@ -53,7 +53,7 @@ func (b timelineBuilder) stateOfRun(r api.Run) (icon, note string) {
 	case state == api.WorkRunning:
 		return iconOf(state), ""
 	}
-	return iconOf(state), "; " + sanitize(describe.WorkState(state))
+	return iconOf(state), "; " + sanitize(string(state))
 }
 
 // isInDoubt reports whether r has not ended, but may have died.

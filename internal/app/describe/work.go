@@ -1,7 +1,6 @@
 package describe
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -32,13 +31,10 @@ func ToneOf(state api.WorkState) Tone {
 	return ToneWarn
 }
 
-// WorkState returns the word for state, which is empty if the agent is too old to send one.
-func WorkState(state api.WorkState) string { return cmp.Or(string(state), "unknown") }
-
 // JobState returns the state of job, followed by the run and the suspension that it does not imply:
 // "ok", "running on b" or "failed, unconfirmed on b, suspended".
 func JobState(job api.Job) string {
-	parts := []string{WorkState(job.State)}
+	parts := []string{string(job.State)}
 	if job.Running != nil {
 		run := RunState(job)
 		if run == job.State {

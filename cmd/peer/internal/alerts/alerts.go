@@ -134,19 +134,11 @@ func (c Config) tell(ctx context.Context, l look, fence uint64) (hostLog, error)
 		ID: cmp.Or(l.log.ID, rand.Text()), Written: l.now, LossTold: l.log.LossTold || l.isLossUntold() && sendErr == nil,
 		Open: b.Open, Untold: b.Untold, Ended: b.Ended,
 	}
-	if err := c.writeLog(context.WithoutCancel(ctx), fence, log); err != nil {
+	if err := c.Agent.UpdateAlertLog(context.WithoutCancel(ctx), c.Name, api.AlertLogUpdate{Fence: fence, Log: log}); err != nil {
 		return l.host, cmp.Or(sendErr, fmt.Errorf("failed to log what was told, so it may be told again: %w", err))
 	}
 	l.log = &log
 	return l.host.seen(l), sendErr
-}
-
-func (c Config) writeLog(ctx context.Context, fence uint64, log api.AlertLog) error {
-	err := c.Agent.UpdateAlertLog(ctx, c.Name, api.AlertLogUpdate{Fence: fence, Log: log})
-	if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindBadRequest { // the agent has yet to be upgraded
-		return c.Agent.UpdateAlertLog(ctx, c.Name, api.AlertLogUpdate{Fence: fence, Log: asVersion1(log)})
-	}
-	return err
 }
 
 // needsLock reports whether the shared log must be written.

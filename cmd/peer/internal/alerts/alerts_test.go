@@ -42,7 +42,7 @@ func TestProblemThatEndsBeforeItCanBeSentIsToldLate(t *testing.T) {
 		s.hosts["a"].agentDown = false
 		s.expect("while it is still down", "")
 		if len(s.log.Open) > 0 {
-			t.Errorf("open = %v, want none, because v0.19.0 takes them as told", s.log.Open)
+			t.Errorf("open = %v, want none, because none was told", s.log.Open)
 		}
 		s.mailerErr = nil
 		got := s.expect("afterwards", "PROBLEM agent/a, PROBLEM member/a, PROBLEM job/upload, RESOLVED agent/a, RESOLVED job/upload | RESOLVED member/a")
@@ -196,17 +196,25 @@ func TestEachHostTellsAnOutageOfRedisAndOneTellsTheLoss(t *testing.T) {
 	})
 }
 
+// asVersion1 returns log without the fields that version 2 has added.
+func asVersion1(log api.AlertLog) api.AlertLog {
+	old := api.AlertLog{ID: log.ID, Written: log.Written, LossTold: log.LossTold}
+	for _, a := range log.Open {
+		old.Open = append(old.Open, api.ToldAlert{Key: a.Key, Kind: a.Kind, Subject: a.Subject, Text: a.Text, Since: a.Since, Told: a.Told, By: a.By})
+	}
+	return old
+}
+
 func TestLogOfVersion1RepeatsNothing(t *testing.T) {
 	withSite(t, func(s *site) {
-		s.hasOldAgent = true
 		s.setInstances("web", "++-")
-		s.expect("through an agent of v0.19.0", "PROBLEM service/web")
-		s.hasOldAgent = false
-		s.expect("after its upgrade", "")
+		s.expect("at first", "PROBLEM service/web")
+		s.log = asVersion1(s.log)
+		s.expect("with a log of version 1", "")
 		s.setInstances("web", "---")
 		s.expect("when it gets worse", "PROBLEM service/web")
 		s.log = asVersion1(s.log)
-		s.expect("after a host of v0.19.0 has written the log", "")
+		s.expect("with a log of version 1, after it got worse", "")
 		s.setInstances("web", "+++")
 		s.expect("at its end", "RESOLVED service/web")
 	})

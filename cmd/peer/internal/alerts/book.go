@@ -84,12 +84,3 @@ func (b book) afterFailure(changes []change) (next book, differs bool) {
 	b.Untold = sortedByKey(untold)
 	return b, differs
 }
-
-// asVersion1 returns log without the fields that an agent of v0.19.0 refuses.
-func asVersion1(log api.AlertLog) api.AlertLog {
-	old := api.AlertLog{ID: log.ID, Written: log.Written, LossTold: log.LossTold}
-	for _, a := range log.Open {
-		old.Open = append(old.Open, api.ToldAlert{Key: a.Key, Kind: a.Kind, Subject: a.Subject, Text: a.Text, Since: a.Since, Told: a.Told, By: a.By})
-	}
-	return old
-}

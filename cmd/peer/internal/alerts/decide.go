@@ -145,10 +145,7 @@ func (j judge) changes(b book, local bool) (out []change) {
 func (j judge) current(p api.StatusProblem, b book) change {
 	alert := api.ToldAlert{
 		Key: p.Key, Kind: p.Kind, Subject: p.Subject, Text: shorten(describe.Reason{StatusProblem: p}.String(), maxLine), Fix: p.Fix,
-		Since: j.now, Told: j.now, By: j.Node, Flaps: j.now.Sub(b.Ended[p.Key]) < flapWindow,
-	}
-	if p.Code != "" { // an agent of v0.19.0 has none
-		alert.Codes = []string{p.Code}
+		Codes: []string{p.Code}, Since: j.now, Told: j.now, By: j.Node, Flaps: j.now.Sub(b.Ended[p.Key]) < flapWindow,
 	}
 	if slices.Contains(j.FirstHand, p.Key) {
 		alert.Text += ", as far as " + j.Node + " can see"

@@ -87,7 +87,7 @@ func (r *recipient) disturb(random *rand.Rand) {
 		func() { r.redisDown = random.IntN(4) == 0 },
 		func() { r.mailerErr = pick(random, nil, errMailer) },
 		func() {
-			if random.IntN(4) == 0 { // Redis loses the log, or a host of v0.19.0 writes it
+			if random.IntN(4) == 0 { // Redis loses the log, or has one of version 1
 				r.log = pick(random, api.AlertLog{}, asVersion1(r.log))
 				clear(r.owed)
 			}

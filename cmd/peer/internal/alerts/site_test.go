@@ -32,7 +32,6 @@ type site struct {
 	suspensions []api.Suspension
 	log         api.AlertLog
 	redisDown   bool
-	hasOldAgent bool // it accepts only version 1 of the log
 	mailerErr   error
 	remind      time.Duration
 	onMessage   func(body string) // also gets the messages that fail
@@ -182,9 +181,6 @@ func (a fakeAgent) AlertLog(context.Context, string) (log api.AlertLog, err erro
 }
 
 func (a fakeAgent) UpdateAlertLog(_ context.Context, _ string, u api.AlertLogUpdate) error {
-	if text := string(encode(u.Log)); a.hasOldAgent && regexp.MustCompile(`"(untold|ended|codes|fix|in_rotation|flaps|healthy_since)":`).MatchString(text) {
-		return api.KindBadRequest.Problem("unknown field", "")
-	}
 	a.log = u.Log
 	return nil
 }

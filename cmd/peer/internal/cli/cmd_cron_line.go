@@ -14,11 +14,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/cron"
 	"github.com/peerhq/peer/cmd/peer/internal/crontab"
-	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/app/schedule"
@@ -92,11 +90,7 @@ func runOrder(ctx context.Context, p cmdline.Process, o cron.Order, streams runn
 		} else {
 			spec.Expect = expect
 		}
-		err = startJob(inv, spec, options)
-		if p, ok := errors.AsType[*api.Problem](err); ok && p.Kind() == api.KindBadRequest {
-			return exit.WithCode(exit.Config, fmt.Errorf("%w (if this host's agent is older than this command, restart it)", err))
-		}
-		return err
+		return startJob(inv, spec, options)
 	})
 }
 

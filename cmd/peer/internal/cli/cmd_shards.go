@@ -102,9 +102,6 @@ func runShards(inv *invocation) error {
 				output.Cell(election.Name), len(election.Shards), output.Cell(c.Node), max(c.Shards, 1))
 		}
 	}
-	if len(all.Elections) > 0 && all.Elections[0].State == "" {
-		inv.Note(agentSendsNoStates)
-	}
 	noteSuspensions(inv, all.Elections)
 	return inv.Print(f, doc)
 }
@@ -144,7 +141,7 @@ func drawElections(t *output.Table, all api.Shards, wide bool) {
 			list = strings.Join(hosts, ", ")
 		}
 		t.Add(styleOf(election.State), election.Name, strconv.Itoa(len(election.Shards)), strconv.Itoa(len(election.Unowned)),
-			describe.WorkState(election.State), election.Service, list)
+			string(election.State), election.Service, list)
 	}
 }
 
@@ -167,7 +164,7 @@ func drawShards(t *output.Table, election api.ShardSet) {
 	t.SetHeader("SHARD", "OWNER", "FENCE", "FOR", "STATE")
 	for _, s := range election.Shards {
 		if s.Since == nil {
-			t.Add(styleOf(s.WorkState), strconv.Itoa(s.Shard), "-", "-", "-", describe.WorkState(s.WorkState))
+			t.Add(styleOf(s.WorkState), strconv.Itoa(s.Shard), "-", "-", "-", string(s.WorkState))
 			continue
 		}
 		owner := s.Node
@@ -175,7 +172,7 @@ func drawShards(t *output.Table, election api.ShardSet) {
 			owner += " (" + string(s.State) + ")"
 		}
 		held := output.FormatDuration(max(time.Since(*s.Since), 0))
-		t.Add(styleOf(s.WorkState), strconv.Itoa(s.Shard), owner, fmt.Sprint(s.Fence), held, describe.WorkState(s.WorkState))
+		t.Add(styleOf(s.WorkState), strconv.Itoa(s.Shard), owner, fmt.Sprint(s.Fence), held, string(s.WorkState))
 	}
 }
 
