@@ -6,11 +6,12 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/leases"
 	"github.com/peerhq/peer/internal/app/declared"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 )
 
 // readDeclared reads what `peer cron` has declared on all hosts.
 func (lk *locking) readDeclared(ctx context.Context) (declared.State, error) {
-	return lk.declared.Read(ctx, lk.client)
+	return lk.declared.Read(ctx, lockinfo.Ledger(lk.client))
 }
 
 // Crontabs returns what it has declared on this host.
@@ -28,5 +29,5 @@ func (lk *locking) DeclareCrontab(ctx context.Context, id string, crontab api.Cr
 		return leases.NoRedisProblem()
 	}
 	defer lk.expected.Invalidate()
-	return leases.Problem("", declared.Write(ctx, lk.client, id, crontab))
+	return leases.Problem("", declared.Write(ctx, lockinfo.Ledger(lk.client), id, crontab))
 }

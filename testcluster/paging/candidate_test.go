@@ -10,6 +10,7 @@ import (
 	"github.com/peerhq/peer/internal/app/elector/rules"
 	"github.com/peerhq/peer/internal/app/recorder"
 	"github.com/peerhq/peer/internal/base/retry"
+	"github.com/peerhq/peer/internal/ledger"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -52,7 +53,7 @@ func startCandidate(ctx context.Context, agent *api.Client, ttl time.Duration, c
 
 // lead runs the leader's command, and records the run in the history.
 func (c candidate) lead(ctx context.Context, term elector.Term) elector.Result {
-	run := c.history.Begin(lockclient.KindLeader, func(ctx context.Context, r api.RunReport) error {
+	run := c.history.Begin(ledger.KindLeader, func(ctx context.Context, r api.RunReport) error {
 		r.Lease = term.Lock.(*lock).lease.Lease
 		return c.agent.RecordRun(ctx, election, r)
 	})

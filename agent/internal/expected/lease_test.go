@@ -7,6 +7,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/ledger"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -27,7 +28,7 @@ func TestWorkIsConfirmedOnlyByARecentRenewal(t *testing.T) {
 	} {
 		run := running("a", tt.granted)
 		s := Snapshot{
-			At: now, holdsRead: now, Names: []Name{{Name: "x", Kind: lockclient.KindPeriodic, Runs: []runs{{run}}}},
+			At: now, holdsRead: now, Names: []Name{{Name: "x", Kind: ledger.KindPeriodic, Runs: []runs{{run}}}},
 			holds:      map[string][]lockclient.Hold{"x": {{Node: "a", Since: run.Started, TTL: ttl, ExpiresIn: tt.left}}},
 			HostLosses: map[string]time.Time{"bystander": now},
 		}
@@ -37,7 +38,7 @@ func TestWorkIsConfirmedOnlyByARecentRenewal(t *testing.T) {
 		if job := s.Jobs().Jobs[0]; job.State != tt.want || len(s.Problems()) > 0 {
 			t.Errorf("%s: the job is %s (%s) with the problems %v, want %s and none", name, job.State, job.Unconfirmed, s.Problems(), tt.want)
 		}
-		s.Names[0].Kind = lockclient.KindLeader
+		s.Names[0].Kind = ledger.KindLeader
 		if set := s.RecordedElections(nil)[0]; set.State != tt.want || set.Shards[0].WorkState != tt.want {
 			t.Errorf("%s: the election is %s and its leader %s, want %s", name, set.State, set.Shards[0].WorkState, tt.want)
 		}
@@ -102,7 +103,7 @@ func TestHostLogKeepsOnlyTheNewestLosses(t *testing.T) {
 func TestJobThatOnlyItsMinimumHoldKeepsIsUnconfirmed(t *testing.T) {
 	run := running("a", time.Minute)
 	s := Snapshot{
-		At: now, holdsRead: now, Names: []Name{{Name: "x", Kind: lockclient.KindPeriodic, Runs: []runs{{run}}}},
+		At: now, holdsRead: now, Names: []Name{{Name: "x", Kind: ledger.KindPeriodic, Runs: []runs{{run}}}},
 		holds: map[string][]lockclient.Hold{"x": {{Node: "a", Since: run.Started, TTL: time.Minute, ExpiresIn: hour, Released: true}}},
 	}
 	if job := s.Jobs().Jobs[0]; job.State != api.WorkUnconfirmed {

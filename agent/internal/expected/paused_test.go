@@ -5,18 +5,18 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/internal/majority"
-	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/internal/ledger"
 )
 
 func TestWorkThatMayWaitForANewPrimaryHasNoProblem(t *testing.T) {
 	const minute = time.Minute
-	job := func(last lockclient.Run) Name {
+	job := func(last ledger.Run) Name {
 		last.Expect = minute
 		last.KeptExpect = minute
-		return Name{Name: "x", Kind: lockclient.KindPeriodic, Runs: []runs{{last}}}
+		return Name{Name: "x", Kind: ledger.KindPeriodic, Runs: []runs{{last}}}
 	}
-	election := func(last lockclient.Run) Name {
-		return Name{Name: "x", Kind: lockclient.KindLeader, Runs: []runs{{last}}}
+	election := func(last ledger.Run) Name {
+		return Name{Name: "x", Kind: ledger.KindLeader, Runs: []runs{{last}}}
 	}
 	for name, tt := range map[string]struct {
 		Name
@@ -30,7 +30,7 @@ func TestWorkThatMayWaitForANewPrimaryHasNoProblem(t *testing.T) {
 		"job hangs":                      {job(running("a", 5*minute)), 4 * minute, false},
 		"job has failed":                 {job(exited("a", 5*minute, 5*minute, 1)), 4 * minute, false},
 		"leader ended in the pause":      {election(exited("a", hour, minute, 1)), 2 * minute, true},
-		"leader vanished with its host":  {election(open(lockclient.RunVanished, "a", hour)), 2 * minute, true},
+		"leader vanished with its host":  {election(open(ledger.RunVanished, "a", hour)), 2 * minute, true},
 		"leader ended long before":       {election(exited("a", day, hour, 1)), 2 * minute, false},
 		"leader was elected in the term": {election(exited("a", 90*second, minute, 1)), 2 * minute, false},
 	} {

@@ -5,23 +5,23 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/internal/ledger"
 )
 
 func TestFailureIsWithheldOnlyWhileAnotherAttemptMaySucceed(t *testing.T) {
 	now := time.Date(2030, 1, 2, 3, 0, 0, 0, time.UTC)
-	exited := func(fence uint64, code int) lockclient.Run {
-		return lockclient.Run{Fence: fence, Outcome: lockclient.RunExited, ExitCode: code}
+	exited := func(fence uint64, code int) ledger.Run {
+		return ledger.Run{Fence: fence, Outcome: ledger.RunExited, ExitCode: code}
 	}
 	ended := func(attempt, attempts, code int, ago time.Duration) api.JobRun {
 		return api.JobRun{Attempt: attempt, Attempts: attempts, Fence: 20, FirstFence: 10, Outcome: api.RunExited, ExitCode: code, Ended: now.Add(-ago)}
 	}
 	running := api.JobRun{Attempt: 2, Attempts: 2, Fence: 20, FirstFence: 10, Outcome: api.RunRunning}
-	afterSuccess := []lockclient.Run{exited(10, 1), exited(5, 0)}
+	afterSuccess := []ledger.Run{exited(10, 1), exited(5, 0)}
 	for name, tt := range map[string]struct {
 		last api.JobRun
 		hold *api.LockHold
-		runs []lockclient.Run
+		runs []ledger.Run
 		want bool
 	}{
 		"an attempt is left":            {ended(1, 2, 1, time.Second), nil, afterSuccess, true},
@@ -33,7 +33,7 @@ func TestFailureIsWithheldOnlyWhileAnotherAttemptMaySucceed(t *testing.T) {
 		"it has vanished":               {running, nil, afterSuccess, false},
 		"another holder has the lock":   {running, &api.LockHold{Fence: 21}, afterSuccess, false},
 		"the history lacks its success": {ended(2, 2, 0, time.Second), nil, afterSuccess, true},
-		"an earlier time has failed":    {running, &api.LockHold{Fence: 20}, []lockclient.Run{exited(10, 1), exited(5, 1)}, false},
+		"an earlier time has failed":    {running, &api.LockHold{Fence: 20}, []ledger.Run{exited(10, 1), exited(5, 1)}, false},
 	} {
 		state := api.JobState{Record: &api.JobRecord{Last: tt.last}, Hold: tt.hold, Now: now}
 		if got := isRetrying(state, tt.runs); got != tt.want {

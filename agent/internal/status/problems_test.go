@@ -11,7 +11,7 @@ import (
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/warning"
-	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/internal/ledger"
 )
 
 // summarize returns the key and the typed fields of each problem.
@@ -97,7 +97,7 @@ func TestProblemsOfJobsElectionsAndServices(t *testing.T) {
 		Warnings:  []api.Warning{{Code: warning.RedisNewPrimary}, {Code: warning.Expected}},
 	}
 	inRedis := expected.Snapshot{At: noon, Names: []expected.Name{
-		crashed("backup", lockclient.KindPeriodic), crashed("db", lockclient.KindLeader), crashed("scheduler", lockclient.KindLeader),
+		crashed("backup", ledger.KindPeriodic), crashed("db", ledger.KindLeader), crashed("scheduler", ledger.KindLeader),
 	}}
 	want := []string{
 		"redis/a outage paused", "service/smtp down outage paused", "service/web down outage", "election/db stalled outage paused",
@@ -109,16 +109,16 @@ func TestProblemsOfJobsElectionsAndServices(t *testing.T) {
 }
 
 // crashed returns work whose only run has failed an hour before noon.
-func crashed(name string, kind lockclient.RunKind) expected.Name {
-	run := lockclient.Run{Name: name, Node: "a", Started: noon.Add(-2 * time.Hour), Ended: noon.Add(-time.Hour), Outcome: lockclient.RunExited, ExitCode: 1}
-	return expected.Name{Name: name, Kind: kind, Runs: [][]lockclient.Run{{run}}}
+func crashed(name string, kind ledger.RunKind) expected.Name {
+	run := ledger.Run{Name: name, Node: "a", Started: noon.Add(-2 * time.Hour), Ended: noon.Add(-time.Hour), Outcome: ledger.RunExited, ExitCode: 1}
+	return expected.Name{Name: name, Kind: kind, Runs: [][]ledger.Run{{run}}}
 }
 
 func TestProblemsOfWorkAreRepeatedInExpectedAndInTenWarnings(t *testing.T) {
 	in := Inputs{View: &cluster.View{}, InRedis: expected.Snapshot{At: noon}}
 	in.Elections.Stalled = []api.StalledElection{{Name: "a"}, {Name: "paused", Paused: true}}
 	for i := range 12 {
-		in.InRedis.Names = append(in.InRedis.Names, crashed(string(rune('b'+i)), lockclient.KindPeriodic))
+		in.InRedis.Names = append(in.InRedis.Names, crashed(string(rune('b'+i)), ledger.KindPeriodic))
 	}
 	s := Build(in)
 	if got := s.Expected; len(got.Problems) != 13 || got.Problems[0].Problem != api.RunStalled || got.Problems[1].Problem != api.RunFailed || got.Known != 12 {

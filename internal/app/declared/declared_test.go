@@ -9,6 +9,8 @@ import (
 	"github.com/alicebob/miniredis/v2"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/base/private"
+	"github.com/peerhq/peer/internal/ledger"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -16,18 +18,18 @@ import (
 type fleet struct {
 	*testing.T
 	redis *miniredis.Miniredis
-	hosts map[string]*lockclient.Client
+	hosts map[string]*ledger.Ledger
 }
 
 func newFleet(t *testing.T) *fleet {
-	f := &fleet{t, miniredis.RunT(t), map[string]*lockclient.Client{}}
+	f := &fleet{t, miniredis.RunT(t), map[string]*ledger.Ledger{}}
 	for _, node := range []string{"a", "b"} {
 		c, err := lockclient.Start(lockclient.Config{URL: "redis://" + f.redis.Addr(), Node: node})
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { c.Close() })
-		f.hosts[node] = c
+		f.hosts[node] = lockclient.Private(private.LockOptions{}).Ledger(c)
 	}
 	return f
 }
@@ -66,7 +68,7 @@ func (f *fleet) state() State {
 // wantDue checks when the job backup is due. lastRun is empty, or the time of a run by a daily schedule.
 func (f *fleet) wantDue(when, lastRun, want string) {
 	f.Helper()
-	var last lockclient.Run
+	var last ledger.Run
 	var recorded Window
 	if lastRun != "" {
 		last.Started = at(lastRun).Add(time.Second)

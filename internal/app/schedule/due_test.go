@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/internal/ledger"
 )
 
 func TestDueReturnsNextScheduledRunInItsTimeZone(t *testing.T) {
@@ -28,7 +28,7 @@ func TestDueReturnsNextScheduledRunInItsTimeZone(t *testing.T) {
 			t.Fatal(err)
 		}
 		e := s.Expectation(friday, 0, 2*time.Minute)
-		run := lockclient.Run{Started: friday.Add(tt.later), KeptExpect: e.Expect, Schedule: strings.Replace(e.Schedule, "Europe/Berlin", tt.zone, 1)}
+		run := ledger.Run{Started: friday.Add(tt.later), KeptExpect: e.Expect, Schedule: strings.Replace(e.Schedule, "Europe/Berlin", tt.zone, 1)}
 		if tt.later == 0 {
 			run.Expect = e.Expect
 		}
@@ -45,7 +45,7 @@ func TestDueReturnsNextScheduledRunInItsTimeZone(t *testing.T) {
 // This format is already stored in users' histories, so Due must keep reading it.
 func TestDueTimeIsReadFromStorageFormatVersion3(t *testing.T) {
 	const text = `{"cron":"0 * * * *","at_least_ms":5400000,"connect_wait_ms":60000,"zone":"Asia/Tokyo","offset":32400,"at":1774594800}`
-	_, overdue := Due(lockclient.Run{Started: time.Unix(1774594800, 0), KeptExpect: time.Hour, Schedule: text})
+	_, overdue := Due(ledger.Run{Started: time.Unix(1774594800, 0), KeptExpect: time.Hour, Schedule: text})
 	if got := overdue.Format(time.RFC3339); got != "2026-03-27T18:06:00+09:00" {
 		t.Errorf("overdue time = %s, want 2026-03-27T18:06:00+09:00", got)
 	}

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/internal/ledger"
 )
 
 func TestJobWithARandomRangeIsOverdueOnlyAfterItsLastValue(t *testing.T) {
@@ -24,7 +24,7 @@ func TestJobWithARandomRangeIsOverdueOnlyAfterItsLastValue(t *testing.T) {
 		e := s.Expectation(started, 0, 0)
 		// A run by hand states nothing, and inherits the schedule.
 		for _, stated := range []time.Duration{e.Expect, 0} {
-			due, overdue := Due(lockclient.Run{Started: started, Expect: stated, KeptExpect: e.Expect, Schedule: e.Schedule})
+			due, overdue := Due(ledger.Run{Started: started, Expect: stated, KeptExpect: e.Expect, Schedule: e.Schedule})
 			const layout = "Jan 2 15:04"
 			if got := due.Format(layout) + ", " + overdue.UTC().Format(layout); got != want {
 				t.Errorf("%q is due and overdue at %s, want %s", expression, got, want)

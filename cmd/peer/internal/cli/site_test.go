@@ -11,6 +11,7 @@ import (
 	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/internal/app/elector/rules"
 	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/ledger"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
 )
@@ -72,7 +73,7 @@ func (s *site) campaign(n *testcluster.Node, name, redisURL string) {
 	cfg.Run = func(ctx context.Context, term elector.Term) elector.Result {
 		s.leaders.Store(name, n.Name)
 		defer s.leaders.Delete(name)
-		run := s.history.Begin(lockclient.KindLeader, recorder.ToRedis(locks, name, "", term.Lock.Fence()))
+		run := s.history.Begin(ledger.KindLeader, recorder.ToRedis(locks, name, "", term.Lock.Fence()))
 		defer run.Submit()
 		select {
 		case <-s.crash:

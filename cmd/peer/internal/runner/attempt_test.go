@@ -24,6 +24,7 @@ import (
 	"github.com/peerhq/peer/internal/app/elector"
 	"github.com/peerhq/peer/internal/app/recorder"
 	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/ledger"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -88,7 +89,7 @@ func (s *stage) Release(locker.Hold) error {
 	return nil
 }
 
-func (s *stage) RecordRun(_ locker.Hold, kind lockclient.RunKind, _ schedule.Expectation, _ api.Role) *recorder.Run {
+func (s *stage) RecordRun(_ locker.Hold, kind ledger.RunKind, _ schedule.Expectation, _ api.Role) *recorder.Run {
 	return s.history.Begin(kind, func(_ context.Context, r api.RunReport) error {
 		s.mu.Lock()
 		defer s.mu.Unlock()

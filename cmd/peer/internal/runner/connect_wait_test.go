@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/ledger"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -139,7 +140,7 @@ func TestConnectWaitAlsoAppliesToRecordingTheJobsResult(t *testing.T) {
 					return nil
 				}}
 				written := false
-				run := recorder.New().Begin(lockclient.KindJob, func(ctx context.Context, r api.RunReport) error {
+				run := recorder.New().Begin(ledger.KindJob, func(ctx context.Context, r api.RunReport) error {
 					if tt.refused {
 						return errors.New("OOM")
 					}

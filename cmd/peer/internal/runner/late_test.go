@@ -14,7 +14,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/internal/ledger"
 )
 
 // A lateLocker grants the lock after a delay, and has a history.
@@ -41,7 +41,7 @@ func (l *lateLocker) Inspect(context.Context, string) (api.Lock, error) {
 
 func (l *lateLocker) Runs(context.Context, string) ([]api.Run, error) { return l.runs, nil }
 
-func (*lateLocker) ConfirmHistory(context.Context, locker.Hold, lockclient.RunKind) error { return nil }
+func (*lateLocker) ConfirmHistory(context.Context, locker.Hold, ledger.RunKind) error { return nil }
 
 func (l *lateLocker) Release(locker.Hold) error {
 	l.released++
