@@ -166,8 +166,8 @@ func (a *Agent) serveAPI() error {
 		StoreWarnings: a.registry.StoreWarnings, OwnerlessInstances: a.registry.OwnerlessInstances, ZoneTag: a.cfg.ZoneTag, ConsulAddr: a.consulAddr,
 		LocalDetailsFor: a.registry.LocalDetailsFor, BriefStatus: a.monitor.briefStatus,
 		Picker: picker{n.catalog, n.outliers}, Services: n.catalog, Registry: a.registry, Locks: a.locks.leases, Feed: n.feed,
-		History: historyBackend{a.locks.leases, a.locks.expected}, Records: a.locks.leases, Crontabs: a.locks,
-		Jobs: a.locks, Suspensions: a.locks.suspensions, Alerts: alertsBackend{a.locks.leases, a.monitor},
+		History: historyBackend{a.locks.records, a.locks.leases, a.locks.expected}, Records: a.locks.records, Crontabs: a.locks.records,
+		Jobs: a.locks, Suspensions: a.locks.suspensions, Alerts: alertsBackend{a.locks.records, a.monitor},
 		Elections: electionsBackend{elections, a.monitor}, RecordedShards: a.locks.recordedElections,
 		Answers: answersBackend{n.answers, n.requireJoined},
 	})

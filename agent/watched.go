@@ -4,7 +4,8 @@ import (
 	"context"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/agent/internal/expected"
+	"github.com/peerhq/peer/agent/internal/jobs/expected"
+	"github.com/peerhq/peer/agent/internal/jobs/records"
 	"github.com/peerhq/peer/agent/internal/leases"
 	"github.com/peerhq/peer/agent/internal/status"
 	"github.com/peerhq/peer/internal/app/lockinfo"
@@ -24,7 +25,7 @@ func (lk *locking) readExpected() (s expected.Snapshot) {
 // readSnapshot reads those elections and jobs now.
 func (lk *locking) readSnapshot(ctx context.Context) (expected.Snapshot, error) {
 	suspensions, _ := lk.suspensions.Sync(ctx) // if Redis is down, the next read fails too
-	crontabs, err := lk.readDeclared(ctx)
+	crontabs, err := lk.records.Declared(ctx)
 	if err != nil {
 		return expected.Snapshot{}, err
 	}
@@ -64,7 +65,7 @@ func (lk *locking) recordedElections(problems []api.StatusProblem) []api.ShardSe
 
 // alertsBackend serves the routes of `peer alerts`.
 type alertsBackend struct {
-	*leases.Table
+	*records.Store
 	monitor *monitor
 }
 

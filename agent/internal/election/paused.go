@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/agent/internal/expected"
+	"github.com/peerhq/peer/agent/internal/jobs/expected"
 	"github.com/peerhq/peer/lockclient"
 )
 

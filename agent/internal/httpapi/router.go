@@ -10,7 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
 	"github.com/peerhq/peer/agent/internal/httpserver"
-	"github.com/peerhq/peer/internal/app/declared"
+	"github.com/peerhq/peer/internal/app/jobs/declared"
 	"github.com/peerhq/peer/internal/base/spell"
 )
 

@@ -19,11 +19,11 @@ func TestOnlyOperatorsCanAcquireAnElectionsRequestsLock(t *testing.T) {
 			t.Errorf("AcquireLock or HoldLock by a non-operator = %v, want KindNotAllowed", err)
 		}
 	}
-	if err := table.authorize(t.Context(), api.RosterLock("db")); err != nil {
-		t.Errorf("authorize(api.RosterLock) for a non-operator = %v, want nil", err)
+	if err := table.Authorize(t.Context(), api.RosterLock("db")); err != nil {
+		t.Errorf("Authorize(api.RosterLock) for a non-operator = %v, want nil", err)
 	}
 	user.IsOperator = true
-	if err := table.authorize(t.Context(), name); err != nil {
-		t.Errorf("authorize of an operator = %v, want nil", err)
+	if err := table.Authorize(t.Context(), name); err != nil {
+		t.Errorf("Authorize of an operator = %v, want nil", err)
 	}
 }

@@ -60,17 +60,17 @@ func (t *Table) AcquireLock(ctx context.Context, name string, r api.LockRequest)
 	if q.claim {
 		return api.Lease{}, badLockRequest("leave it out: a lease that you do not renew expires anyway", "claim applies only to …/hold")
 	}
-	if err := t.authorize(ctx, name); err != nil {
+	if err := t.Authorize(ctx, name); err != nil {
 		return api.Lease{}, err
 	}
 	q.resumable = true
 	return t.acquire(ctx, name, q)
 }
 
-// authorize returns a problem if the caller may not take the lock called name. Only operators
+// Authorize returns a problem if the caller may not take the lock called name. Only operators
 // (privileged users of the agent) may take an election's api.RequestsLock, because holding that
 // lock asks the election's leader to step down. The holder of an api.AlertsLock could silence alerts.
-func (t *Table) authorize(ctx context.Context, name string) error {
+func (t *Table) Authorize(ctx context.Context, name string) error {
 	var purpose string
 	switch {
 	case strings.HasSuffix(name, api.RequestsLock("")):
@@ -111,7 +111,7 @@ func (t *Table) HoldLock(ctx context.Context, name string, r api.LockRequest, se
 	if err != nil {
 		return err
 	}
-	if err := t.authorize(ctx, name); err != nil {
+	if err := t.Authorize(ctx, name); err != nil {
 		return err
 	}
 	return t.hold(ctx, name, q, send)

@@ -10,8 +10,8 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/absence"
 	"github.com/peerhq/peer/agent/internal/catalog"
-	"github.com/peerhq/peer/agent/internal/expected"
-	"github.com/peerhq/peer/agent/internal/suspension"
+	"github.com/peerhq/peer/agent/internal/jobs/expected"
+	"github.com/peerhq/peer/agent/internal/jobs/suspension"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 )

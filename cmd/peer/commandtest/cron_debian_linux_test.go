@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/app/jobs/schedule"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/internal/testkit/testredis"

@@ -12,7 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/elector/rules"
-	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/app/jobs/recorder"
 	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
 )

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
@@ -56,7 +57,7 @@ func (r *Redis) Inspect(ctx context.Context, name string) (api.Lock, error) {
 
 // Suspension returns the suspension of the election name, or nil.
 func (r *Redis) Suspension(ctx context.Context, name string) (*api.Suspension, error) {
-	return lockinfo.ReadSuspension(ctx, r.client, name)
+	return jobs.ReadSuspension(ctx, r.client, name)
 }
 
 // Publish publishes text as an entry on the shared lock name, until the returned Lock is released.

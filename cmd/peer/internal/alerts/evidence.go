@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/describe"
-	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/app/jobs"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
@@ -77,7 +77,7 @@ func (j judge) jobOutcome(told api.ToldAlert) (verb, string) {
 // hasSucceededSince reports whether the last run of job has succeeded after its problem was found.
 func hasSucceededSince(job api.Job, found time.Time) bool {
 	last := job.LastRun
-	return last != nil && last.ExitCode != nil && lockinfo.Succeeded(last.Outcome, *last.ExitCode) && last.Ended.After(found.Add(-clockSkew))
+	return last != nil && last.ExitCode != nil && jobs.Succeeded(last.Outcome, *last.ExitCode) && last.Ended.After(found.Add(-clockSkew))
 }
 
 func (j judge) serviceOutcome(told api.ToldAlert, after string) (verb, string) {

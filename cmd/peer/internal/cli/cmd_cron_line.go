@@ -19,7 +19,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/crontab"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
-	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/app/jobs/schedule"
 )
 
 // This file turns a line of `peer cron` into a `peer job`.

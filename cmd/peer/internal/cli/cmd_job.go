@@ -11,11 +11,11 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/job"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
-	"github.com/peerhq/peer/internal/app/lockinfo"
-	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/app/jobs"
+	"github.com/peerhq/peer/internal/app/jobs/schedule"
 )
 
-var jobDefaults = lockDefaults{connectWait: lockinfo.JobConnectWait, ttl: lockinfo.JobTTL, stopTimeout: runner.DefaultStopTimeout}
+var jobDefaults = lockDefaults{connectWait: jobs.DefaultConnectWait, ttl: jobs.DefaultTTL, stopTimeout: runner.DefaultStopTimeout}
 
 func jobCommand() *cmdline.Command {
 	return &cmdline.Command{

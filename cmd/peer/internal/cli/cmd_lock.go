@@ -8,7 +8,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
-	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/app/jobs/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 

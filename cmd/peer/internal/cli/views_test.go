@@ -13,8 +13,8 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/app/recorder"
-	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/app/jobs/recorder"
+	"github.com/peerhq/peer/internal/app/jobs/schedule"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"

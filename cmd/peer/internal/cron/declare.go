@@ -16,7 +16,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/crontab"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
-	"github.com/peerhq/peer/internal/app/declared"
+	"github.com/peerhq/peer/internal/app/jobs/declared"
 )
 
 // declareTimeout lets a call outlast a restart of the agent. After a longer outage, the next call declares the file.

@@ -18,7 +18,7 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/cmd/peer/internal/environ"
-	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/app/jobs/schedule"
 	"github.com/peerhq/peer/internal/base/textfile"
 )
 

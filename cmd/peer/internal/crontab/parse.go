@@ -10,7 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/peerhq/peer/cmd/peer/internal/environ"
-	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/app/jobs/schedule"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -13,7 +13,7 @@ import (
 	"unicode/utf16"
 
 	"github.com/peerhq/peer/cmd/peer/internal/environ"
-	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/app/jobs/schedule"
 	"github.com/peerhq/peer/internal/testkit/seeds"
 )
 

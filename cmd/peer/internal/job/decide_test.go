@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/app/schedule"
+	"github.com/peerhq/peer/internal/app/jobs/schedule"
 )
 
 var threeAM = time.Date(2030, 1, 15, 3, 0, 0, 0, time.UTC)

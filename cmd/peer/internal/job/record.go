@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/app/jobs"
 )
 
 const (
@@ -63,7 +63,7 @@ func endedBy(run api.JobRun, report api.RunReport, at time.Time) api.JobRun {
 // clip keeps a reason as short as the history does.
 func clip(reason string) string { return string([]rune(reason)[:min(len([]rune(reason)), 200)]) }
 
-func succeeded(run api.JobRun) bool { return lockinfo.Succeeded(run.Outcome, run.ExitCode) }
+func succeeded(run api.JobRun) bool { return jobs.Succeeded(run.Outcome, run.ExitCode) }
 
 func newest[T any](list []T, limit int) []T { return list[max(len(list)-limit, 0):] }
 

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/app/jobs/recorder"
 )
 
 func TestRepeatedReadsShareAConnectionUntilOneFails(t *testing.T) {

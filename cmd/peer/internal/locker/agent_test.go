@@ -19,7 +19,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/app/jobs/recorder"
 	"github.com/peerhq/peer/internal/base/restart"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"

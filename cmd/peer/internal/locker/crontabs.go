@@ -6,12 +6,12 @@ import (
 	"context"
 
 	"github.com/peerhq/peer/agent/api"
-	"github.com/peerhq/peer/internal/app/declared"
-	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/app/jobs"
+	"github.com/peerhq/peer/internal/app/jobs/declared"
 )
 
 func (l redisLocker) DeclareCrontab(ctx context.Context, id string, crontab api.Crontab) error {
-	return declared.Write(ctx, lockinfo.Ledger(l.client), id, crontab)
+	return declared.Write(ctx, jobs.Ledger(l.client), id, crontab)
 }
 
 func (l redisLocker) Crontabs(ctx context.Context) (api.Crontabs, error) {
@@ -19,7 +19,7 @@ func (l redisLocker) Crontabs(ctx context.Context) (api.Crontabs, error) {
 	if err != nil {
 		return api.Crontabs{}, err
 	}
-	state, err := new(declared.Reader).Read(ctx, lockinfo.Ledger(l.client))
+	state, err := new(declared.Reader).Read(ctx, jobs.Ledger(l.client))
 	return state.CrontabsOf(node), err
 }
 

@@ -6,7 +6,7 @@ import (
 	"context"
 
 	"github.com/peerhq/peer/internal/app/elector"
-	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/app/jobs/recorder"
 	"github.com/peerhq/peer/lockclient"
 )
 

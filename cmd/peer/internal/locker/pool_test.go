@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/internal/app/elector"
-	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/app/jobs/recorder"
 	"github.com/peerhq/peer/lockclient"
 )
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/app/jobs/recorder"
 	"github.com/peerhq/peer/internal/base/redisconn"
 	"github.com/peerhq/peer/internal/base/restart"
 	"github.com/peerhq/peer/internal/base/retry"

@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/peerhq/peer/internal/app/recorder"
+	"github.com/peerhq/peer/internal/app/jobs/recorder"
 	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/lockclient"
 )

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/app/describe"
-	"github.com/peerhq/peer/internal/app/lockinfo"
+	"github.com/peerhq/peer/internal/app/jobs"
 	"github.com/peerhq/peer/internal/base/retry"
 )
 
@@ -50,7 +50,7 @@ func Suspend(ctx context.Context, agent Agent, r Request) error {
 		if err != nil {
 			return err
 		}
-		if refusal := lockinfo.SuspendRefusal(name, work); refusal != nil && !r.Force {
+		if refusal := jobs.SuspendRefusal(name, work); refusal != nil && !r.Force {
 			return exit.WithCode(exit.Negative, fmt.Errorf("nothing was suspended: %w", refusal))
 		}
 		for _, obstacle := range work.Obstacles {

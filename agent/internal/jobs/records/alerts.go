@@ -1,0 +1,43 @@
+package records
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/leases"
+	"github.com/peerhq/peer/internal/app/jobs"
+	"github.com/peerhq/peer/internal/base/private"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// alertLogLifetime counts from the last write. `peer alerts` writes at least daily.
+const alertLogLifetime = 40 * 24 * time.Hour
+
+// AlertLog returns what the recipient name has been told. Like the record of a job, the log is stored beside its lock.
+func (s *Store) AlertLog(ctx context.Context, name string) (api.AlertLog, error) {
+	if s == nil {
+		return api.AlertLog{}, leases.NoRedisProblem()
+	}
+	text, _, _, err := lockclient.Private(private.LockOptions{}).ReadFencedValue(ctx, s.cfg.Locks, api.AlertsLock(name))
+	var log api.AlertLog
+	if json.Unmarshal([]byte(text), &log) != nil {
+		log = api.AlertLog{}
+	}
+	return log, leases.Problem(name, err)
+}
+
+// UpdateAlertLog replaces that log.
+func (s *Store) UpdateAlertLog(ctx context.Context, name string, u api.AlertLogUpdate) error {
+	if s == nil {
+		return leases.NoRedisProblem()
+	}
+	u.Log.Version = api.AlertLogVersion
+	text, err := json.Marshal(u.Log)
+	if err != nil {
+		return api.KindBadRequest.Problem(fmt.Sprintf("the log is invalid: %v", err), "leave it to `peer alerts`")
+	}
+	return leases.Problem(name, jobs.WriteRecord(ctx, s.cfg.Locks, api.AlertsLock(name), u.Fence, string(text), alertLogLifetime))
+}
