@@ -8,18 +8,19 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/testcluster"
 )
 
 // declare does what a call of `peer cron` on n does. Each job is "NAME EXPRESSION".
 func declare(w *testcluster.World, n *testcluster.Node, mistake string, jobs ...string) {
 	w.Helper()
-	crontab := api.Crontab{User: "app", FirstMistake: mistake, Mistakes: min(len(mistake), 1)}
+	crontab := jobapi.Crontab{User: "app", FirstMistake: mistake, Mistakes: min(len(mistake), 1)}
 	for _, job := range jobs {
 		name, expression, _ := strings.Cut(job, " ")
-		crontab.Jobs = append(crontab.Jobs, api.DeclaredJob{Name: name, Schedule: expression, TimeZone: "UTC"})
+		crontab.Jobs = append(crontab.Jobs, jobapi.DeclaredJob{Name: name, Schedule: expression, TimeZone: "UTC"})
 	}
-	if err := n.Client().DeclareCrontab(w.Context(), "file", crontab); err != nil {
+	if err := jobapi.For(n.Client()).DeclareCrontab(w.Context(), "file", crontab); err != nil {
 		w.Fatal(err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/shard"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
 )
@@ -249,7 +250,7 @@ func TestSuspensionRestartsADeadlineOnlyIfItHasSkippedAStartOrCoveredIt(t *testi
 		suspendFor("brief", 10*time.Second)
 		suspendFor("covered", 60*time.Second)
 		suspendFor("skipped", 10*time.Second)
-		if err := n.Client().RecordSkip(w.Context(), "skipped"); err != nil {
+		if err := jobapi.For(n.Client()).RecordSkip(w.Context(), "skipped"); err != nil {
 			w.Fatal(err)
 		}
 		w.Sleep(70 * time.Second)

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"net/http"
 	"time"
 )
 
@@ -67,21 +66,7 @@ type JobState struct {
 	IsSuspended bool        `json:"is_suspended,omitempty"` // Suspension is in force
 }
 
-// JobUpdate is the body of PUT /v1/jobs/{name}/record.
-type JobUpdate struct {
-	Fence  uint64    `json:"fence"` // of the hold on the job's lock, or of the run that wrote the present record
-	Record JobRecord `json:"record"`
-}
-
-func jobRecordPath(name string) string { return "/v1/jobs/" + PathSegment(name) + "/record" }
-
 // JobState returns the record that `peer job` keeps for name.
 func (c *Client) JobState(ctx context.Context, name string) (JobState, error) {
-	return get[JobState](ctx, c, jobRecordPath(name), nil, 0)
-}
-
-// UpdateJob replaces the record of the job name, for `peer job`. It fails with KindLockLost if u.Fence is out of date.
-func (c *Client) UpdateJob(ctx context.Context, name string, u JobUpdate) error {
-	_, err := c.write(ctx, http.MethodPut, jobRecordPath(name), nil, u, 0)
-	return err
+	return get[JobState](ctx, c, "/v1/jobs/"+PathSegment(name)+"/record", nil, 0)
 }

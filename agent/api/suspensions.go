@@ -69,10 +69,3 @@ func (c *Client) Resume(ctx context.Context, name string) error {
 	_, err := c.write(ctx, http.MethodDelete, suspensionPath(name), nil, nil, 0)
 	return err
 }
-
-// RecordSkip notes that the suspension of name has just made a start of that job skip, for `peer job`. The job's next
-// deadline counts from then.
-func (c *Client) RecordSkip(ctx context.Context, name string) error {
-	_, err := c.write(ctx, http.MethodPost, suspensionPath(name)+"/skip", nil, nil, 0)
-	return err
-}

@@ -4,14 +4,15 @@ import (
 	"context"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
 // Alerts serves `peer alerts`.
 type Alerts interface {
 	// Alerts returns the current problems. An outage of Redis is one of them.
 	Alerts(ctx context.Context) api.Alerts
-	AlertLog(ctx context.Context, name string) (api.AlertLog, error)
-	UpdateAlertLog(ctx context.Context, name string, u api.AlertLogUpdate) error
+	AlertLog(ctx context.Context, name string) (jobapi.AlertLog, error)
+	UpdateAlertLog(ctx context.Context, name string, u jobapi.AlertLogUpdate) error
 }
 
 const (
@@ -32,7 +33,7 @@ func (a alertsAPI) getLog(r *request) (any, error) {
 }
 
 func (a alertsAPI) putLog(r *request) (any, error) {
-	var update api.AlertLogUpdate
+	var update jobapi.AlertLogUpdate
 	if err := r.decodeBody(&update); err != nil {
 		return nil, err
 	}

@@ -3,7 +3,7 @@ package httpapi
 import (
 	"context"
 
-	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
 // declareRoute takes a body of up to declared.MaxSize bytes.
@@ -11,8 +11,8 @@ const declareRoute = "PUT /v1/crontabs/{name}"
 
 // Crontabs reads and writes what `peer cron` declares on this host.
 type Crontabs interface {
-	Crontabs(ctx context.Context) (api.Crontabs, error)
-	DeclareCrontab(ctx context.Context, id string, crontab api.Crontab) error
+	Crontabs(ctx context.Context) (jobapi.Crontabs, error)
+	DeclareCrontab(ctx context.Context, id string, crontab jobapi.Crontab) error
 }
 
 // crontabsAPI serves /v1/crontabs.
@@ -23,7 +23,7 @@ func (a crontabsAPI) list(r *request) (any, error) {
 }
 
 func (a crontabsAPI) declare(r *request) (any, error) {
-	var crontab api.Crontab
+	var crontab jobapi.Crontab
 	if err := r.decodeBody(&crontab); err != nil {
 		return nil, err
 	}

@@ -4,12 +4,13 @@ import (
 	"context"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
 // JobRecords reads and writes the records that `peer job` keeps in Redis.
 type JobRecords interface {
 	JobState(ctx context.Context, name string) (api.JobState, error)
-	UpdateJob(ctx context.Context, name string, u api.JobUpdate) error
+	UpdateJob(ctx context.Context, name string, u jobapi.JobUpdate) error
 }
 
 // jobRecordsAPI serves /v1/jobs/{name}/record.
@@ -23,7 +24,7 @@ func (a jobRecordsAPI) get(r *request) (any, error) {
 }
 
 func (a jobRecordsAPI) put(r *request) (any, error) {
-	var update api.JobUpdate
+	var update jobapi.JobUpdate
 	if err := r.decodeBody(&update); err != nil {
 		return nil, err
 	}

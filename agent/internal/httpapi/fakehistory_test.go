@@ -5,6 +5,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/web"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
 // fakeHistory has no runs, and accepts every report.
@@ -29,7 +30,7 @@ func (fakeRecords) JobState(context.Context, string) (api.JobState, error) {
 	return api.JobState{}, nil
 }
 
-func (fakeRecords) UpdateJob(context.Context, string, api.JobUpdate) error { return nil }
+func (fakeRecords) UpdateJob(context.Context, string, jobapi.JobUpdate) error { return nil }
 
 // fakeJobs has no jobs.
 type fakeJobs struct{}
@@ -62,17 +63,19 @@ func (fakeAlerts) Alerts(context.Context) api.Alerts {
 	return api.Alerts{Problems: []api.StatusProblem{}, Unknown: []api.SubjectKind{}, Rebooting: []string{}, Alive: []string{}}
 }
 
-func (fakeAlerts) AlertLog(context.Context, string) (api.AlertLog, error) { return api.AlertLog{}, nil }
+func (fakeAlerts) AlertLog(context.Context, string) (jobapi.AlertLog, error) {
+	return jobapi.AlertLog{}, nil
+}
 
-func (fakeAlerts) UpdateAlertLog(context.Context, string, api.AlertLogUpdate) error { return nil }
+func (fakeAlerts) UpdateAlertLog(context.Context, string, jobapi.AlertLogUpdate) error { return nil }
 
 func (fakeSuspensions) RecordSkip(context.Context, string) error { return nil }
 
 // fakeCrontabs forgets every declaration.
 type fakeCrontabs struct{}
 
-func (fakeCrontabs) Crontabs(context.Context) (api.Crontabs, error) {
-	return api.Crontabs{Crontabs: []api.Crontab{}}, nil
+func (fakeCrontabs) Crontabs(context.Context) (jobapi.Crontabs, error) {
+	return jobapi.Crontabs{Crontabs: []jobapi.Crontab{}}, nil
 }
 
-func (fakeCrontabs) DeclareCrontab(context.Context, string, api.Crontab) error { return nil }
+func (fakeCrontabs) DeclareCrontab(context.Context, string, jobapi.Crontab) error { return nil }

@@ -46,7 +46,7 @@ func TestOpenAPIDocumentIsUpToDate(t *testing.T) {
 // Package api has a constant for every selector policy and for the owner policy.
 func TestEveryPolicyHasAnAPIConstant(t *testing.T) {
 	g := generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}}
-	g.parseComments("../../api")
+	g.parseComments("../../api", "../../../internal/app/jobs/jobapi")
 	want := append(policies(), string(api.PolicyOwner))
 	slices.Sort(want)
 	if got := g.enumValues("Policy", ""); !slices.Equal(got, want) {
@@ -57,7 +57,7 @@ func TestEveryPolicyHasAnAPIConstant(t *testing.T) {
 // Every problem kind has an HTTP status, and the kind's comment starts with that status.
 func TestProblemKindCommentsMatchHTTPStatus(t *testing.T) {
 	g := generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}}
-	g.parseComments("../../api")
+	g.parseComments("../../api", "../../../internal/app/jobs/jobapi")
 	if len(g.words["Kind"]) < 30 {
 		t.Fatalf("api.Kind constants found in the source = %v, want at least 30", g.words["Kind"])
 	}
@@ -105,7 +105,7 @@ type generator struct {
 func document(t *testing.T) []byte {
 	t.Helper()
 	g := &generator{t: t, comments: map[string]string{}, words: map[string][]enumValue{}, schemas: map[string]*schema{}, types: map[string]reflect.Type{}, nullable: map[string]bool{}}
-	g.parseComments(".", "../../api")
+	g.parseComments(".", "../../api", "../../../internal/app/jobs/jobapi")
 	paths := map[string]object{}
 	ids := map[string]bool{}
 	described := maps.Clone(operations)

@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/selector"
 )
 
@@ -171,16 +172,16 @@ var operations = map[string]operation{
 		id: "jobState", summary: "The record that `peer job` keeps, and the holder of the job's lock", answer: api.JobState{}, fails: lockErrorKinds(),
 	},
 	"PUT /v1/jobs/{name}/record": {
-		id: "updateJob", summary: "Replace the record that `peer job` keeps", body: api.JobUpdate{}, answer: struct{}{},
+		id: "updateJob", summary: "Replace the record that `peer job` keeps", body: jobapi.JobUpdate{}, answer: struct{}{},
 		more: "It serves only `peer job`.", fails: lockErrorKinds(api.KindLockLost),
 	},
 	"GET /v1/jobs": {id: "listJobs", summary: "The periodic jobs that the agents watch", answer: api.Jobs{}, fails: lockErrorKinds()},
 	"GET /v1/jobs/{name}": {
 		id: "getJob", summary: "A list with only this job", answer: api.Jobs{}, fails: lockErrorKinds(api.KindNoLock),
 	},
-	"GET /v1/crontabs": {id: "listCrontabs", summary: "What `peer cron` has declared on this host", answer: api.Crontabs{}, fails: lockErrorKinds()},
+	"GET /v1/crontabs": {id: "listCrontabs", summary: "What `peer cron` has declared on this host", answer: jobapi.Crontabs{}, fails: lockErrorKinds()},
 	"PUT /v1/crontabs/{name}": {
-		id: "declareCrontab", summary: "Declare the jobs and mistakes of one of this host's files", body: api.Crontab{}, answer: struct{}{},
+		id: "declareCrontab", summary: "Declare the jobs and mistakes of one of this host's files", body: jobapi.Crontab{}, answer: struct{}{},
 		more: "It serves only `peer cron`.", fails: lockErrorKinds(),
 	},
 	"GET /v1/suspensions": {id: "listSuspensions", summary: "The suspended jobs and elections", answer: api.Suspensions{}, fails: lockErrorKinds()},
@@ -201,10 +202,10 @@ var operations = map[string]operation{
 	"DELETE /v1/suspensions/{name}": {id: "resume", summary: "End a suspension", answer: struct{}{}, fails: lockErrorKinds(api.KindNoLock)},
 	"GET /v1/alerts":                {id: "listAlerts", summary: "The current problems, read afresh", answer: api.Alerts{}},
 	"GET /v1/alerts/{name}": {
-		id: "getAlertLog", summary: "What `peer alerts` has told this recipient", answer: api.AlertLog{}, fails: lockErrorKinds(),
+		id: "getAlertLog", summary: "What `peer alerts` has told this recipient", answer: jobapi.AlertLog{}, fails: lockErrorKinds(),
 	},
 	"PUT /v1/alerts/{name}": {
-		id: "updateAlertLog", summary: "Replace what `peer alerts` has told this recipient", body: api.AlertLogUpdate{}, answer: struct{}{},
+		id: "updateAlertLog", summary: "Replace what `peer alerts` has told this recipient", body: jobapi.AlertLogUpdate{}, answer: struct{}{},
 		more: "It serves only `peer alerts`.", fails: lockErrorKinds(api.KindLockLost),
 	},
 	"POST /v1/locks/{name}/release": {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/access"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -69,13 +70,13 @@ func (t *Table) AcquireLock(ctx context.Context, name string, r api.LockRequest)
 
 // Authorize returns a problem if the caller may not take the lock called name. Only operators
 // (privileged users of the agent) may take an election's api.RequestsLock, because holding that
-// lock asks the election's leader to step down. The holder of an api.AlertsLock could silence alerts.
+// lock asks the election's leader to step down. The holder of an jobapi.AlertsLock could silence alerts.
 func (t *Table) Authorize(ctx context.Context, name string) error {
 	var purpose string
 	switch {
 	case strings.HasSuffix(name, api.RequestsLock("")):
 		purpose = "set a priority or ask for a handover"
-	case strings.HasSuffix(name, api.AlertsLock("")):
+	case strings.HasSuffix(name, jobapi.AlertsLock("")):
 		purpose = "send alerts"
 	}
 	if purpose == "" || t.userOf(ctx).IsOperator {

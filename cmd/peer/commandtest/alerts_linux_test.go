@@ -20,6 +20,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/internal/testkit/testredis"
@@ -199,13 +200,13 @@ func TestThousandProblemsAreToldOnce(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	log := api.AlertLog{ID: "x"}
+	log := jobapi.AlertLog{ID: "x"}
 	for i := range 1000 {
 		name := fmt.Sprint("shop-of-tenant-", i)
-		log.Untold = append(log.Untold, api.ToldAlert{Key: "service/" + name, Kind: api.SubjectService, Subject: name, Text: strings.Repeat("text ", 40), By: "a"})
+		log.Untold = append(log.Untold, jobapi.ToldAlert{Key: "service/" + name, Kind: api.SubjectService, Subject: name, Text: strings.Repeat("text ", 40), By: "a"})
 	}
-	err = client.Do(t.Context(), api.AlertsLock("ops"), api.LockOptions{Wait: time.Minute, Role: api.RoleRecord}, func(ctx context.Context, fence uint64) error {
-		return client.UpdateAlertLog(ctx, "ops", api.AlertLogUpdate{Fence: fence, Log: log})
+	err = client.Do(t.Context(), jobapi.AlertsLock("ops"), api.LockOptions{Wait: time.Minute, Role: api.RoleRecord}, func(ctx context.Context, fence uint64) error {
+		return jobapi.For(client).UpdateAlertLog(ctx, "ops", jobapi.AlertLogUpdate{Fence: fence, Log: log})
 	})
 	if err != nil {
 		t.Fatal(err)

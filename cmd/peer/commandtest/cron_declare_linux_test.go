@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent"
-	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
 // notDue returns a file whose job backup is due in twelve hours.
@@ -31,8 +31,8 @@ func TestCronDeclaresItsJobsAndErrorsDirectlyAndThroughTheAgent(t *testing.T) {
 func TestRerunRefusesAnotherUserThanThisHostHasDeclared(t *testing.T) {
 	s := newCronSite(t, 0)
 	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + s.redis.Addr() })
-	crontab := api.Crontab{User: "shop", Jobs: []api.DeclaredJob{{Name: "backup", Schedule: "@daily", TimeZone: "UTC"}}}
-	if err := agentClient(t, a).DeclareCrontab(t.Context(), "file", crontab); err != nil {
+	crontab := jobapi.Crontab{User: "shop", Jobs: []jobapi.DeclaredJob{{Name: "backup", Schedule: "@daily", TimeZone: "UTC"}}}
+	if err := jobapi.For(agentClient(t, a)).DeclareCrontab(t.Context(), "file", crontab); err != nil {
 		t.Fatal(err)
 	}
 	s.cron("a", notDue(), "--now", "backup").wantEnd(exit.Refused, "*runs backup as the user shop*sudo -Hu shop peer cron --now backup *\n")

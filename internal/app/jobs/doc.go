@@ -7,4 +7,5 @@
 //	schedule   cron expressions, and when a job is due
 //	recorder   reports runs to the history, and retries
 //	declared   the jobs that `peer cron` has declared
+//	jobapi     the calls to the agent that only peer's commands make
 package jobs

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/app/lockinfo"
 	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/internal/ledger"
@@ -56,7 +57,7 @@ func IsInRecord(run ledger.Run, state api.JobState) bool {
 }
 
 // WriteJob replaces the record of the job name. If that is refused, the error is an *api.Problem.
-func WriteJob(ctx context.Context, c *lockclient.Client, name string, u api.JobUpdate) error {
+func WriteJob(ctx context.Context, c *lockclient.Client, name string, u jobapi.JobUpdate) error {
 	u.Record.Version = api.JobRecordVersion
 	text, err := json.Marshal(u.Record)
 	if err != nil || len(text) > maxJobRecord {

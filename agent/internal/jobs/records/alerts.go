@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/leases"
 	"github.com/peerhq/peer/internal/app/jobs"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -17,27 +18,27 @@ import (
 const alertLogLifetime = 40 * 24 * time.Hour
 
 // AlertLog returns what the recipient name has been told. Like the record of a job, the log is stored beside its lock.
-func (s *Store) AlertLog(ctx context.Context, name string) (api.AlertLog, error) {
+func (s *Store) AlertLog(ctx context.Context, name string) (jobapi.AlertLog, error) {
 	if s == nil {
-		return api.AlertLog{}, leases.NoRedisProblem()
+		return jobapi.AlertLog{}, leases.NoRedisProblem()
 	}
-	text, _, _, err := lockclient.Private(private.LockOptions{}).ReadFencedValue(ctx, s.cfg.Locks, api.AlertsLock(name))
-	var log api.AlertLog
+	text, _, _, err := lockclient.Private(private.LockOptions{}).ReadFencedValue(ctx, s.cfg.Locks, jobapi.AlertsLock(name))
+	var log jobapi.AlertLog
 	if json.Unmarshal([]byte(text), &log) != nil {
-		log = api.AlertLog{}
+		log = jobapi.AlertLog{}
 	}
 	return log, leases.Problem(name, err)
 }
 
 // UpdateAlertLog replaces that log.
-func (s *Store) UpdateAlertLog(ctx context.Context, name string, u api.AlertLogUpdate) error {
+func (s *Store) UpdateAlertLog(ctx context.Context, name string, u jobapi.AlertLogUpdate) error {
 	if s == nil {
 		return leases.NoRedisProblem()
 	}
-	u.Log.Version = api.AlertLogVersion
+	u.Log.Version = jobapi.AlertLogVersion
 	text, err := json.Marshal(u.Log)
 	if err != nil {
 		return api.KindBadRequest.Problem(fmt.Sprintf("the log is invalid: %v", err), "leave it to `peer alerts`")
 	}
-	return leases.Problem(name, jobs.WriteRecord(ctx, s.cfg.Locks, api.AlertsLock(name), u.Fence, string(text), alertLogLifetime))
+	return leases.Problem(name, jobs.WriteRecord(ctx, s.cfg.Locks, jobapi.AlertsLock(name), u.Fence, string(text), alertLogLifetime))
 }

@@ -3,9 +3,9 @@ package records
 import (
 	"context"
 
-	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/leases"
 	"github.com/peerhq/peer/internal/app/jobs/declared"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
 // Declared reads what `peer cron` has declared on all hosts. It returns the lock client's errors as they are.
@@ -14,16 +14,16 @@ func (s *Store) Declared(ctx context.Context) (declared.State, error) {
 }
 
 // Crontabs returns what it has declared on this host.
-func (s *Store) Crontabs(ctx context.Context) (api.Crontabs, error) {
+func (s *Store) Crontabs(ctx context.Context) (jobapi.Crontabs, error) {
 	if s == nil {
-		return api.Crontabs{}, leases.NoRedisProblem()
+		return jobapi.Crontabs{}, leases.NoRedisProblem()
 	}
 	state, err := s.Declared(ctx)
 	return state.CrontabsOf(s.cfg.Node), leases.Problem("", err)
 }
 
 // DeclareCrontab replaces this host's declaration of the file id.
-func (s *Store) DeclareCrontab(ctx context.Context, id string, crontab api.Crontab) error {
+func (s *Store) DeclareCrontab(ctx context.Context, id string, crontab jobapi.Crontab) error {
 	if s == nil {
 		return leases.NoRedisProblem()
 	}

@@ -6,6 +6,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/leases"
 	"github.com/peerhq/peer/internal/app/jobs"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
 // JobState returns the record of the job name, and the holder of its lock.
@@ -22,7 +23,7 @@ func (s *Store) JobState(ctx context.Context, name string) (api.JobState, error)
 }
 
 // UpdateJob replaces the record of the job name. It needs no lease, because the agent may have restarted during the run.
-func (s *Store) UpdateJob(ctx context.Context, name string, u api.JobUpdate) error {
+func (s *Store) UpdateJob(ctx context.Context, name string, u jobapi.JobUpdate) error {
 	if s == nil {
 		return leases.NoRedisProblem()
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/internal/base/warning"
 )
@@ -23,11 +24,11 @@ const (
 	rewriteAfter = 24 * time.Hour
 )
 
-// Agent is the part of *api.Client that Run uses.
+// Agent is the part of jobapi.Client that Run uses.
 type Agent interface {
 	Alerts(ctx context.Context) (api.Alerts, error)
-	AlertLog(ctx context.Context, name string) (api.AlertLog, error)
-	UpdateAlertLog(ctx context.Context, name string, u api.AlertLogUpdate) error
+	AlertLog(ctx context.Context, name string) (jobapi.AlertLog, error)
+	UpdateAlertLog(ctx context.Context, name string, u jobapi.AlertLogUpdate) error
 	Jobs(ctx context.Context) (api.Jobs, error)
 	JobState(ctx context.Context, name string) (api.JobState, error)
 	Services(ctx context.Context, q api.ServicesQuery) (api.Services, error)
@@ -51,7 +52,7 @@ type Config struct {
 type look struct {
 	judge
 	host          hostLog
-	log           *api.AlertLog // nil if it is out of reach
+	log           *jobapi.AlertLog // nil if it is out of reach
 	local, shared []change
 }
 
@@ -82,7 +83,7 @@ func (c Config) confirmAndTell(ctx context.Context, earlier []change) (host host
 	}
 	wasGranted := false
 	options := api.LockOptions{Wait: lockWait, Command: "peer alerts", Role: api.RoleRecord}
-	lockErr := c.Agent.Do(ctx, api.AlertsLock(c.Name), options, func(ctx context.Context, fence uint64) error {
+	lockErr := c.Agent.Do(ctx, jobapi.AlertsLock(c.Name), options, func(ctx context.Context, fence uint64) error {
 		wasGranted = true
 		l, err = c.lookAgain(ctx, earlier)
 		host = l.host
@@ -130,11 +131,11 @@ func (c Config) tell(ctx context.Context, l look, fence uint64) (hostLog, error)
 	if !mustStore {
 		return l.host.seen(l), sendErr
 	}
-	log := api.AlertLog{
+	log := jobapi.AlertLog{
 		ID: cmp.Or(l.log.ID, rand.Text()), Written: l.now, LossTold: l.log.LossTold || l.isLossUntold() && sendErr == nil,
 		Open: b.Open, Untold: b.Untold, Ended: b.Ended,
 	}
-	if err := c.Agent.UpdateAlertLog(context.WithoutCancel(ctx), c.Name, api.AlertLogUpdate{Fence: fence, Log: log}); err != nil {
+	if err := c.Agent.UpdateAlertLog(context.WithoutCancel(ctx), c.Name, jobapi.AlertLogUpdate{Fence: fence, Log: log}); err != nil {
 		return l.host, cmp.Or(sendErr, fmt.Errorf("failed to log what was told, so it may be told again: %w", err))
 	}
 	l.log = &log
@@ -183,14 +184,14 @@ func (c Config) look(ctx context.Context) (look, error) {
 	l.shared = l.changes(bookOf(log), false)
 	if l.isLossUntold() {
 		text := "Redis has lost its data, so earlier problems are forgotten, and each job is unwatched until it runs again"
-		l.shared = append(l.shared, change{verb: notice, alert: api.ToldAlert{Key: "redis_data"}, text: text})
+		l.shared = append(l.shared, change{verb: notice, alert: jobapi.ToldAlert{Key: "redis_data"}, text: text})
 	}
 	return l, nil
 }
 
 // readEvidence reads what has become of the problems in logged that j no longer lists. What cannot be read stays unknown,
 // and a later call tells those ends.
-func (c Config) readEvidence(ctx context.Context, j judge, logged []api.ToldAlert) (e evidence) {
+func (c Config) readEvidence(ctx context.Context, j judge, logged []jobapi.ToldAlert) (e evidence) {
 	gone := map[api.SubjectKind][]string{}
 	for _, alert := range logged {
 		if _, isListed := j.listed[alert.Key]; !isListed {
@@ -271,5 +272,5 @@ func Test(ctx context.Context, c Config) error {
 		return err
 	}
 	text := fmt.Sprintf("the alerts of %s arrive from %s; current problems: %d", c.Name, l.Node, len(l.Problems))
-	return c.Send(messageOf([]change{{verb: notice, alert: api.ToldAlert{Key: "test"}, text: text}}))
+	return c.Send(messageOf([]change{{verb: notice, alert: jobapi.ToldAlert{Key: "test"}, text: text}}))
 }

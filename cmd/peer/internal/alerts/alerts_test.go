@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
@@ -190,17 +191,17 @@ func TestEachHostTellsAnOutageOfRedisAndOneTellsTheLoss(t *testing.T) {
 		s.expect("without an agent", "PROBLEM agent/a")
 		s.hosts["a"].agentDown = false
 		s.redisDown = false
-		s.log = api.AlertLog{}
+		s.log = jobapi.AlertLog{}
 		clear(s.jobs)
 		s.expect("after an empty restart", "RESOLVED agent/a, RESOLVED redis/a, NOTICE redis_data | RESOLVED redis/b | RESOLVED redis/c")
 	})
 }
 
 // asVersion1 returns log without the fields that version 2 has added.
-func asVersion1(log api.AlertLog) api.AlertLog {
-	old := api.AlertLog{ID: log.ID, Written: log.Written, LossTold: log.LossTold}
+func asVersion1(log jobapi.AlertLog) jobapi.AlertLog {
+	old := jobapi.AlertLog{ID: log.ID, Written: log.Written, LossTold: log.LossTold}
 	for _, a := range log.Open {
-		old.Open = append(old.Open, api.ToldAlert{Key: a.Key, Kind: a.Kind, Subject: a.Subject, Text: a.Text, Since: a.Since, Told: a.Told, By: a.By})
+		old.Open = append(old.Open, jobapi.ToldAlert{Key: a.Key, Kind: a.Kind, Subject: a.Subject, Text: a.Text, Since: a.Since, Told: a.Told, By: a.By})
 	}
 	return old
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
 const (
@@ -16,24 +16,24 @@ const (
 	maxUntold = 1000
 )
 
-// A book is what a recipient has been told, and what it has yet to be told. See api.AlertLog for the fields.
+// A book is what a recipient has been told, and what it has yet to be told. See jobapi.AlertLog for the fields.
 type book struct {
-	Open   []api.ToldAlert      `json:"open,omitempty"`
-	Untold []api.ToldAlert      `json:"untold,omitempty"`
+	Open   []jobapi.ToldAlert   `json:"open,omitempty"`
+	Untold []jobapi.ToldAlert   `json:"untold,omitempty"`
 	Ended  map[string]time.Time `json:"ended,omitempty"`
 }
 
-func bookOf(log api.AlertLog) book { return book{log.Open, log.Untold, log.Ended} }
+func bookOf(log jobapi.AlertLog) book { return book{log.Open, log.Untold, log.Ended} }
 
-func byKey(alerts []api.ToldAlert) map[string]api.ToldAlert {
-	out := make(map[string]api.ToldAlert, len(alerts))
+func byKey(alerts []jobapi.ToldAlert) map[string]jobapi.ToldAlert {
+	out := make(map[string]jobapi.ToldAlert, len(alerts))
 	for _, alert := range alerts {
 		out[alert.Key] = alert
 	}
 	return out
 }
 
-func sortedByKey(alerts map[string]api.ToldAlert) (out []api.ToldAlert) {
+func sortedByKey(alerts map[string]jobapi.ToldAlert) (out []jobapi.ToldAlert) {
 	for _, key := range slices.Sorted(maps.Keys(alerts)) {
 		out = append(out, alerts[key])
 	}

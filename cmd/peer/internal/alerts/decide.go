@@ -7,6 +7,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
@@ -24,7 +25,7 @@ const (
 // A change is one line of a message, and its effect on a book.
 type change struct {
 	verb     verb
-	alert    api.ToldAlert // as it is logged afterwards, unless it ends
+	alert    jobapi.ToldAlert // as it is logged afterwards, unless it ends
 	text     string
 	ends     bool
 	isOutage bool
@@ -55,7 +56,7 @@ type judge struct {
 	api.Alerts
 	evidence
 	listed map[string]api.StatusProblem // Problems, by their keys
-	shared map[string]api.ToldAlert     // the open problems in the cluster's book, if that can be read
+	shared map[string]jobapi.ToldAlert  // the open problems in the cluster's book, if that can be read
 	now    time.Time
 	remind time.Duration
 }
@@ -143,7 +144,7 @@ func (j judge) changes(b book, local bool) (out []change) {
 
 // current returns the change that tells p as a new problem of b.
 func (j judge) current(p api.StatusProblem, b book) change {
-	alert := api.ToldAlert{
+	alert := jobapi.ToldAlert{
 		Key: p.Key, Kind: p.Kind, Subject: p.Subject, Text: shorten(describe.Reason{StatusProblem: p}.String(), maxLine), Fix: p.Fix,
 		Codes: []string{p.Code}, Since: j.now, Told: j.now, By: j.Node, Flaps: j.now.Sub(b.Ended[p.Key]) < flapWindow,
 	}
@@ -165,7 +166,7 @@ func (j judge) current(p api.StatusProblem, b book) change {
 }
 
 // late returns the change that tells a problem as it was when its message failed.
-func (j judge) late(alert api.ToldAlert) change {
+func (j judge) late(alert jobapi.ToldAlert) change {
 	return change{
 		verb: problem, alert: alert, isLate: true, isOutage: warning.Of(faultOf(alert)).Severity == warning.Outage,
 		text: "this could not be sent " + output.FormatDuration(j.now.Sub(alert.Told)) + " ago: " + alert.Text,
@@ -173,7 +174,7 @@ func (j judge) late(alert api.ToldAlert) change {
 }
 
 // seenAgain returns told, now that its problem is listed as current, and whether that has altered it.
-func (j judge) seenAgain(told, current api.ToldAlert) (next api.ToldAlert, isAltered bool) {
+func (j judge) seenAgain(told, current jobapi.ToldAlert) (next jobapi.ToldAlert, isAltered bool) {
 	if !told.HealthySince.IsZero() {
 		told.HealthySince = time.Time{}
 		told.Since = j.now
@@ -188,7 +189,7 @@ func (j judge) seenAgain(told, current api.ToldAlert) (next api.ToldAlert, isAlt
 }
 
 // faultOf returns the code with which alert was last told, or "".
-func faultOf(alert api.ToldAlert) string {
+func faultOf(alert jobapi.ToldAlert) string {
 	if len(alert.Codes) == 0 {
 		return ""
 	}
@@ -197,13 +198,13 @@ func faultOf(alert api.ToldAlert) string {
 
 // isWorse reports whether the fault code is news to a recipient who knows of told. That is a fault that it has not been
 // told of, unless one that it has been told of weighs more. A member that is unseen only shows that the observer has restarted.
-func isWorse(code string, told api.ToldAlert) bool {
+func isWorse(code string, told jobapi.ToldAlert) bool {
 	covers := func(known string) bool { return known == code || warning.Compare(known, code) < 0 }
 	return code != "" && code != warning.Unseen && !slices.ContainsFunc(told.Codes, covers)
 }
 
 // end returns what becomes of told if this host finds that its problem is over, or that the cluster's book has taken it over.
-func (j judge) end(told api.ToldAlert, local bool) (c change, ok bool) {
+func (j judge) end(told jobapi.ToldAlert, local bool) (c change, ok bool) {
 	isUnknown := slices.Contains(j.Unknown, told.Kind)
 	if _, isListed := j.listed[told.Key]; isListed {
 		_, isShared := j.shared[told.Key]
@@ -227,7 +228,7 @@ func (j judge) end(told api.ToldAlert, local bool) (c change, ok bool) {
 
 // mayEnd reports whether this host may tell the end of a problem. Some problems are seen by one host only, so the end is
 // left to the host that has told it, or the others would contradict it every minute. A suspect host still runs, and still tells.
-func (j judge) mayEnd(told api.ToldAlert) bool {
+func (j judge) mayEnd(told jobapi.ToldAlert) bool {
 	tellerIsSilent := j.now.Sub(told.Told) > j.remind+tellerGrace
 	tellerIsSuspect := j.listed[describe.NewProblem(api.SubjectMember, told.By, "", "").Key].Condition == api.ConditionSuspect
 	tellerIsGone := !slices.Contains(j.Alive, told.By) && !slices.Contains(j.Rebooting, told.By) && !tellerIsSuspect

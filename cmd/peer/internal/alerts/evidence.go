@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/app/jobs"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
@@ -25,7 +26,7 @@ type evidence struct {
 
 // outcome says how the problem told has ended, now that it is no longer listed. It is resolved only if something shows that
 // its subject works, and is a notice if it has merely disappeared. It is silent while that is still open.
-func (j judge) outcome(told api.ToldAlert) (verb, string) {
+func (j judge) outcome(told jobapi.ToldAlert) (verb, string) {
 	after := " after " + output.FormatDuration(told.HealthySince.Sub(told.Since))
 	switch {
 	case told.Kind == api.SubjectJob:
@@ -52,7 +53,7 @@ func (j judge) outcome(told api.ToldAlert) (verb, string) {
 	return j.warningOutcome(told, after)
 }
 
-func (j judge) jobOutcome(told api.ToldAlert) (verb, string) {
+func (j judge) jobOutcome(told jobapi.ToldAlert) (verb, string) {
 	job, isWatched := j.jobs[told.Subject]
 	subject := "the job " + told.Subject
 	switch {
@@ -80,7 +81,7 @@ func hasSucceededSince(job api.Job, found time.Time) bool {
 	return last != nil && last.ExitCode != nil && jobs.Succeeded(last.Outcome, *last.ExitCode) && last.Ended.After(found.Add(-clockSkew))
 }
 
-func (j judge) serviceOutcome(told api.ToldAlert, after string) (verb, string) {
+func (j judge) serviceOutcome(told jobapi.ToldAlert, after string) (verb, string) {
 	count, isListed := j.inRotation[told.Subject]
 	has := fmt.Sprintf("%s has %d instances in rotation", told.Subject, count)
 	if count == 1 {
@@ -114,7 +115,7 @@ func (j judge) electionOutcome(name, after string) (verb, string) {
 
 // warningOutcome trusts only the host whose check has found the problem, and only while no member is missing, because a
 // warning about a member disappears with that member.
-func (j judge) warningOutcome(told api.ToldAlert, after string) (verb, string) {
+func (j judge) warningOutcome(told jobapi.ToldAlert, after string) (verb, string) {
 	hiddenBy := warning.Of(told.Subject).HiddenBy
 	isHidden := hiddenBy != "" && slices.ContainsFunc(j.Problems, func(p api.StatusProblem) bool { return p.Code == hiddenBy })
 	missing := slices.IndexFunc(j.Problems, func(p api.StatusProblem) bool {

@@ -8,7 +8,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
 func newFile(t *testing.T) *File {
@@ -28,7 +28,7 @@ func TestFileOfVersion1OpensAndThenChangesWithoutNewSpace(t *testing.T) {
 	}
 	before, _ := os.Stat(f.Path)
 	for _, count := range []int{20, 0} {
-		_ = f.update(func() (hostLog, error) { return hostLog{Open: make([]api.ToldAlert, count)}, nil })
+		_ = f.update(func() (hostLog, error) { return hostLog{Open: make([]jobapi.ToldAlert, count)}, nil })
 		after, _ := os.Stat(f.Path)
 		if !os.SameFile(before, after) || after.Size() != before.Size() || len(f.read().Open) != count {
 			t.Errorf("the file has %d bytes and %d problems, want the same file of %d bytes with %d", after.Size(), len(f.read().Open), before.Size(), count)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
@@ -88,7 +89,7 @@ func (r *recipient) disturb(random *rand.Rand) {
 		func() { r.mailerErr = pick(random, nil, errMailer) },
 		func() {
 			if random.IntN(4) == 0 { // Redis loses the log, or has one of version 1
-				r.log = pick(random, api.AlertLog{}, asVersion1(r.log))
+				r.log = pick(random, jobapi.AlertLog{}, asVersion1(r.log))
 				clear(r.owed)
 			}
 		},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
@@ -30,7 +31,7 @@ type site struct {
 	election api.WorkState                // of the election db; empty if it has no candidates
 
 	suspensions []api.Suspension
-	log         api.AlertLog
+	log         jobapi.AlertLog
 	redisDown   bool
 	mailerErr   error
 	remind      time.Duration
@@ -173,14 +174,14 @@ func (a fakeAgent) Alerts(context.Context) (api.Alerts, error) {
 	return out, nil
 }
 
-func (a fakeAgent) AlertLog(context.Context, string) (log api.AlertLog, err error) {
+func (a fakeAgent) AlertLog(context.Context, string) (log jobapi.AlertLog, err error) {
 	if a.redisDown || a.hosts[a.name].agentDown {
 		return log, api.KindRedis.Problem("down", "")
 	}
 	return log, json.Unmarshal(encode(a.log), &log)
 }
 
-func (a fakeAgent) UpdateAlertLog(_ context.Context, _ string, u api.AlertLogUpdate) error {
+func (a fakeAgent) UpdateAlertLog(_ context.Context, _ string, u jobapi.AlertLogUpdate) error {
 	a.log = u.Log
 	return nil
 }

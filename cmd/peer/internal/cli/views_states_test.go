@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/jobs"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/internal/testkit/testredis"
 	"github.com/peerhq/peer/lockclient"
@@ -153,7 +154,7 @@ func TestCommandsAndPageAgreeInEveryState(t *testing.T) {
 			defer s.stand("leader-unowned", nil, api.CandidateState{})()
 			attempt := s.begin("job-retrying", job, day)
 			failure := api.JobRun{Attempt: 1, Attempts: 2, Fence: attempt.Fence(), FirstFence: attempt.Fence(), Outcome: api.RunExited, ExitCode: 1, Ended: time.Now()}
-			s.must(jobs.WriteJob(s.Context(), s.locks, "job-retrying", api.JobUpdate{Fence: attempt.Fence(), Record: api.JobRecord{Last: failure}}))
+			s.must(jobs.WriteJob(s.Context(), s.locks, "job-retrying", jobapi.JobUpdate{Fence: attempt.Fence(), Record: api.JobRecord{Last: failure}}))
 			s.must(s.locks.RecordRun(s.Context(), lockclient.RunReport{Name: "job-retrying", Fence: attempt.Fence(), Outcome: lockclient.RunExited, ExitCode: 1}))
 			s.Sleep(2 * time.Second)
 			s.requireAgreement("job-ok", "job-failed", "job-overdue", "job-idle", "job-suspended", "job-running", "job-unconfirmed", "job-retrying",

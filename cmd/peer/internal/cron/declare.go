@@ -12,11 +12,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/crontab"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/jobs/declared"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
 // declareTimeout lets a call outlast a restart of the agent. After a longer outage, the next call declares the file.
@@ -24,8 +24,8 @@ const declareTimeout = 5 * time.Second
 
 // declarations is the part of a locker.Locker that this file uses.
 type declarations interface {
-	DeclareCrontab(ctx context.Context, id string, crontab api.Crontab) error
-	Crontabs(ctx context.Context) (api.Crontabs, error)
+	DeclareCrontab(ctx context.Context, id string, crontab jobapi.Crontab) error
+	Crontabs(ctx context.Context) (jobapi.Crontabs, error)
 	Close() error
 }
 
@@ -38,7 +38,7 @@ func fileID(path string) string {
 // Declare tells the cluster which jobs and mistakes this host finds in the file at path. connectWait returns the
 // --connect-wait of a job.
 func Declare(ctx context.Context, connector locker.Connector, path string, file crontab.File, connectWait func(crontab.Job) time.Duration) error {
-	declaration := api.Crontab{User: currentUser(), Jobs: []api.DeclaredJob{}, Mistakes: len(file.Mistakes)}
+	declaration := jobapi.Crontab{User: currentUser(), Jobs: []jobapi.DeclaredJob{}, Mistakes: len(file.Mistakes)}
 	now := time.Now()
 	zones := map[string]string{} // by the CRON_TZ in force, because a look-up reads a file
 	for _, job := range file.Jobs {
@@ -47,7 +47,7 @@ func Declare(ctx context.Context, connector locker.Connector, path string, file 
 		if zones[prefix] == "" {
 			zones[prefix] = job.Schedule.ZoneName(now)
 		}
-		declaration.Jobs = append(declaration.Jobs, api.DeclaredJob{
+		declaration.Jobs = append(declaration.Jobs, jobapi.DeclaredJob{
 			Name: job.Name, Schedule: expression, TimeZone: zones[prefix], ConnectWaitMS: connectWait(job).Milliseconds(),
 		})
 	}
@@ -84,7 +84,7 @@ func OtherUser(ctx context.Context, connector locker.Connector, name string) (ot
 	defer store.Close()
 	list, _ := store.Crontabs(ctx)
 	for _, c := range list.Crontabs {
-		if !slices.ContainsFunc(c.Jobs, func(job api.DeclaredJob) bool { return job.Name == name }) {
+		if !slices.ContainsFunc(c.Jobs, func(job jobapi.DeclaredJob) bool { return job.Name == name }) {
 			continue
 		}
 		if c.User == currentUser() {

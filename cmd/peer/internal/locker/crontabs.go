@@ -5,38 +5,38 @@ package locker
 import (
 	"context"
 
-	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/jobs"
 	"github.com/peerhq/peer/internal/app/jobs/declared"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
-func (l redisLocker) DeclareCrontab(ctx context.Context, id string, crontab api.Crontab) error {
+func (l redisLocker) DeclareCrontab(ctx context.Context, id string, crontab jobapi.Crontab) error {
 	return declared.Write(ctx, jobs.Ledger(l.client), id, crontab)
 }
 
-func (l redisLocker) Crontabs(ctx context.Context) (api.Crontabs, error) {
+func (l redisLocker) Crontabs(ctx context.Context) (jobapi.Crontabs, error) {
 	node, err := l.Node(ctx)
 	if err != nil {
-		return api.Crontabs{}, err
+		return jobapi.Crontabs{}, err
 	}
 	state, err := new(declared.Reader).Read(ctx, jobs.Ledger(l.client))
 	return state.CrontabsOf(node), err
 }
 
-func (a agentLocker) DeclareCrontab(ctx context.Context, id string, crontab api.Crontab) error {
+func (a agentLocker) DeclareCrontab(ctx context.Context, id string, crontab jobapi.Crontab) error {
 	client, err := a.client()
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	return client.DeclareCrontab(ctx, id, crontab)
+	return jobapi.For(client).DeclareCrontab(ctx, id, crontab)
 }
 
-func (a agentLocker) Crontabs(ctx context.Context) (api.Crontabs, error) {
+func (a agentLocker) Crontabs(ctx context.Context) (jobapi.Crontabs, error) {
 	client, err := a.client()
 	if err != nil {
-		return api.Crontabs{}, err
+		return jobapi.Crontabs{}, err
 	}
 	defer client.Close()
-	return client.Crontabs(ctx)
+	return jobapi.For(client).Crontabs(ctx)
 }

@@ -19,6 +19,7 @@ import (
 	"unicode"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/app/jobs/schedule"
 	"github.com/peerhq/peer/internal/ledger"
 	"github.com/peerhq/peer/lockclient"
@@ -36,8 +37,8 @@ const (
 var fileID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[[:alnum:]]{1,64}$`) })
 
 // Write replaces this host's declaration of the file id. If the declaration is invalid, the error is an *api.Problem.
-func Write(ctx context.Context, l *ledger.Ledger, id string, crontab api.Crontab) error {
-	crontab.Version = api.CrontabVersion
+func Write(ctx context.Context, l *ledger.Ledger, id string, crontab jobapi.Crontab) error {
+	crontab.Version = jobapi.CrontabVersion
 	text, err := json.Marshal(crontab)
 	isValid := err == nil && len(text) <= MaxSize && len(crontab.Jobs) <= MaxJobs && fileID().MatchString(id) &&
 		isLine(crontab.User, MaxText) && isLine(crontab.FirstMistake, MaxText) && !slices.ContainsFunc(crontab.Jobs, isInvalid)
@@ -51,7 +52,7 @@ func isLine(text string, limit int) bool {
 	return len(text) <= limit && !strings.ContainsFunc(text, unicode.IsControl)
 }
 
-func isInvalid(job api.DeclaredJob) bool {
+func isInvalid(job jobapi.DeclaredJob) bool {
 	return job.Name == "" || !isLine(job.Name, lockclient.MaxName) || !isLine(job.Schedule+job.TimeZone, MaxSize)
 }
 
@@ -63,12 +64,12 @@ type Reader struct {
 
 // A text is a parsed declaration.
 type text struct {
-	api.Crontab
+	jobapi.Crontab
 	jobs map[string]job // those whose schedule this host can read, by name
 }
 
 type job struct {
-	api.DeclaredJob
+	jobapi.DeclaredJob
 	schedule schedule.Schedule
 }
 

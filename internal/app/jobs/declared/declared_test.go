@@ -8,7 +8,7 @@ import (
 
 	"github.com/alicebob/miniredis/v2"
 
-	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/internal/ledger"
 	"github.com/peerhq/peer/lockclient"
@@ -46,10 +46,10 @@ func at(text string) time.Time {
 func (f *fleet) call(when, node string, jobs ...string) {
 	f.Helper()
 	f.redis.SetTime(at(when))
-	crontab := api.Crontab{User: "app"}
+	crontab := jobapi.Crontab{User: "app"}
 	for _, job := range jobs {
 		name, hour, _ := strings.Cut(job, " ")
-		crontab.Jobs = append(crontab.Jobs, api.DeclaredJob{Name: name, Schedule: "0 " + hour + " * * *", TimeZone: "UTC"})
+		crontab.Jobs = append(crontab.Jobs, jobapi.DeclaredJob{Name: name, Schedule: "0 " + hour + " * * *", TimeZone: "UTC"})
 	}
 	if err := Write(f.Context(), f.hosts[node], "file", crontab); err != nil {
 		f.Fatal(err)
@@ -177,10 +177,10 @@ func TestSchedulesDifferOnlyAfterAnHourOnLiveHosts(t *testing.T) {
 
 func TestDeclarationsAreBounded(t *testing.T) {
 	f := newFleet(t)
-	large := api.Crontab{Jobs: make([]api.DeclaredJob, MaxJobs)}
+	large := jobapi.Crontab{Jobs: make([]jobapi.DeclaredJob, MaxJobs)}
 	for edit := range 20 {
 		for i := range large.Jobs {
-			large.Jobs[i] = api.DeclaredJob{Name: fmt.Sprintf("%0500d-%d", edit, i), Schedule: "@daily", TimeZone: "UTC+01:00"}
+			large.Jobs[i] = jobapi.DeclaredJob{Name: fmt.Sprintf("%0500d-%d", edit, i), Schedule: "@daily", TimeZone: "UTC+01:00"}
 		}
 		f.redis.SetTime(at("1 12:00").Add(time.Duration(edit) * time.Minute))
 		if err := Write(t.Context(), f.hosts["a"], "file", large); err != nil {
@@ -193,9 +193,9 @@ func TestDeclarationsAreBounded(t *testing.T) {
 		t.Errorf("Redis has %d spans, %d fields and %d jobs; want the 14 texts that fit in 8 MiB, and the jobs of the newest",
 			len(s.index.Spans), len(fields), len(s.Periods()))
 	}
-	for what, crontab := range map[string]api.Crontab{
+	for what, crontab := range map[string]jobapi.Crontab{
 		"too many jobs":       {Jobs: append(large.Jobs, large.Jobs[0])},
-		"a job without name":  {Jobs: []api.DeclaredJob{{}}},
+		"a job without name":  {Jobs: []jobapi.DeclaredJob{{}}},
 		"a user of two lines": {User: "a\nb"},
 	} {
 		if err := Write(t.Context(), f.hosts["a"], "file", crontab); err == nil {

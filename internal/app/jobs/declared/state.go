@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/ledger"
 )
 
@@ -16,7 +16,7 @@ type State struct {
 
 // A File is the last declaration of one file of a host.
 type File struct {
-	api.Crontab
+	jobapi.Crontab
 	Node string
 	// IsCalled is set while cron on that host keeps calling `peer cron` for it.
 	IsCalled bool
@@ -37,8 +37,8 @@ func (s State) isCalled(host ledger.CrontabHost) bool {
 }
 
 // CrontabsOf returns what node has declared.
-func (s State) CrontabsOf(node string) api.Crontabs {
-	out := api.Crontabs{Crontabs: []api.Crontab{}}
+func (s State) CrontabsOf(node string) jobapi.Crontabs {
+	out := jobapi.Crontabs{Crontabs: []jobapi.Crontab{}}
 	for _, f := range s.Files() {
 		if f.Node == node {
 			out.Crontabs = append(out.Crontabs, f.Crontab)
@@ -126,7 +126,7 @@ func widened(bounds, span ledger.CrontabSpan) ledger.CrontabSpan {
 // joined sorts the periods, and joins those with one schedule that touch. So an edit of another line changes nothing.
 func joined(periods []Period) (out []Period) {
 	slices.SortFunc(periods, func(a, b Period) int { return a.Since.Compare(b.Since) })
-	newest := map[api.DeclaredJob]int{} // indexes out
+	newest := map[jobapi.DeclaredJob]int{} // indexes out
 	for _, p := range periods {
 		i, isKnown := newest[p.DeclaredJob]
 		switch {

@@ -1,8 +1,9 @@
-package api
+package jobapi
 
 import (
 	"context"
-	"net/http"
+
+	"github.com/peerhq/peer/agent/api"
 )
 
 // CrontabVersion is the format of a Crontab in Redis.
@@ -32,14 +33,13 @@ type Crontabs struct {
 	Crontabs []Crontab `json:"crontabs"` // the last declaration of each file on this agent's host
 }
 
-// Crontabs returns what the agent's host has declared, for `peer cron`.
-func (c *Client) Crontabs(ctx context.Context) (Crontabs, error) {
-	return get[Crontabs](ctx, c, "/v1/crontabs", nil, 0)
+// Crontabs returns what the agent's host has declared.
+func (c Client) Crontabs(ctx context.Context) (Crontabs, error) {
+	return get[Crontabs](ctx, c, "/v1/crontabs")
 }
 
-// DeclareCrontab replaces the host's declaration of a file, for `peer cron`. id tells the host's files apart, and has up to
-// 64 letters and digits.
-func (c *Client) DeclareCrontab(ctx context.Context, id string, crontab Crontab) error {
-	_, err := c.write(ctx, http.MethodPut, "/v1/crontabs/"+PathSegment(id), nil, crontab, 0)
-	return err
+// DeclareCrontab replaces the host's declaration of a file. id tells the host's files apart, and has up to 64 letters
+// and digits.
+func (c Client) DeclareCrontab(ctx context.Context, id string, crontab Crontab) error {
+	return c.put(ctx, "/v1/crontabs/"+api.PathSegment(id), crontab)
 }
