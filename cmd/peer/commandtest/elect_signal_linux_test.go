@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/internal/app/jobs"
 	"github.com/peerhq/peer/internal/app/jobs/recorder"
+	"github.com/peerhq/peer/internal/ledger"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/internal/testkit/testredis"
-	"github.com/peerhq/peer/lockclient"
 )
 
 // stubbornFamily is a main process and a child in another session, which both log their signals to
@@ -83,12 +84,12 @@ func TestDeathByTheStopSignalLooksLikeOneBySIGTERM(t *testing.T) {
 			if got := p.ProcessState.String(); got != "signal: terminated" {
 				t.Errorf("peer elect ended with %q, want a death by SIGTERM: %s", got, &p.errOut)
 			}
-			runs, _, err := lockClient(t, r).History(t.Context(), lockclient.HistoryQuery{Name: "chief"})
+			runs, _, err := jobs.Ledger(lockClient(t, r)).History(t.Context(), ledger.HistoryQuery{Name: "chief"})
 			if err != nil || len(runs) != 1 {
 				t.Fatalf("the history = %+v, %v, want one run", runs, err)
 			}
 			run := runs[0]
-			if run.ExitCode != 143 || run.StopCause != lockclient.StopSignal || recorder.Interrupted(run) {
+			if run.ExitCode != 143 || run.StopCause != ledger.StopSignal || recorder.Interrupted(run) {
 				t.Errorf("the run = %+v, want exit status 143 after a request to stop that is not Ctrl-C", run)
 			}
 		})

@@ -15,8 +15,8 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/jobs/recorder"
 	"github.com/peerhq/peer/internal/app/jobs/schedule"
+	"github.com/peerhq/peer/internal/ledger"
 	"github.com/peerhq/peer/internal/testkit/slow"
-	"github.com/peerhq/peer/lockclient"
 	"github.com/peerhq/peer/testcluster"
 )
 
@@ -146,7 +146,7 @@ func TestEveryViewReportsTheActualState(t *testing.T) {
 				locks := s.connect(s.nodes[0], "redis://"+s.Redis.Addr())
 				lock, err := locks.Acquire(s.Context(), "nightly")
 				s.must(err)
-				run := s.history.Begin(lockclient.KindPeriodic, recorder.ToRedis(locks, "nightly", "", lock.Fence()))
+				run := s.history.Begin(ledger.KindPeriodic, recorder.ToRedis(locks, "nightly", "", lock.Fence()))
 				s.Sleep(time.Second)
 				s.Redis.Cut()
 				run.End(api.RunReport{Outcome: api.RunExited})
