@@ -307,6 +307,11 @@ func recordRuns(t *testing.T, p peer, a *agent, env []string) {
 	a.ask(`PUT /v1/suspensions/scheduled {"reason":"é \"disks\""}`)
 	p.run(t, append(env, "PEER_NAME=b"), "job", "--expect", "CRON_TZ=UTC 0 3 * * *", "broken", "--", "false")
 	p.run(t, append(a.env, "XDG_STATE_HOME="+t.TempDir()), "alerts", "ops", "--", "true")
+	// Since v0.20.0, Redis has the skips of a suspension and the declarations of peer cron.
+	a.ask("POST /v1/suspensions/scheduled/skip")
+	crontab := filepath.Join(t.TempDir(), "jobs.cron")
+	writeFile(t, crontab, "CRON_TZ=Europe/Berlin\n# peer: yearly\n0 3 1 7 * true\n# peer: mistyped\n61 3 * * * true\n")
+	p.run(t, append(a.env, "XDG_STATE_HOME="+t.TempDir()), "cron", crontab)
 	lease := at(a.await(`POST /v1/locks/mail%2F0 {"ttl_ms":300000}`).json, "lease")
 	a.await(fmt.Sprintf(`POST /v1/history/mail%%2F0 {"lease":%q,"kind":"shard","age_ms":2000,"lasted_ms":1500,"outcome":"yielded","reason":"é \"drained\""}`, lease))
 	p.spawn(t, append(env, "PEER_NAME=b"), "elect", "--ttl", "5m", "scheduler", "--", "sleep", "600")
@@ -337,14 +342,20 @@ func (f facts) addRecords(a *agent) {
 		record := at(a.ask("GET /v1/jobs/"+name+"/record").json, "record")
 		for _, run := range list(at(record, "taken")) {
 			f.addValues("record of "+name, record, "schedule", "time_zone", "ttl_ms", "failers")
-			f.addValues("taken time of "+name, run, "due", "node", "fence", "attempt", "outcome", "exit_code", "command.exact")
+			f.addValues("taken time of "+name, run, "due", "node", "fence", "attempt", "outcome", "exit_code", "command.exact", "command.line")
 		}
 	}
 	for _, s := range list(at(a.ask("GET /v1/suspensions").json, "suspensions")) {
 		f.addValues(fmt.Sprint("suspension of ", at(s, "name")), s, "reason", "by", "since")
 	}
 	for _, told := range list(at(a.ask("GET /v1/alerts/ops").json, "open")) {
-		f.addValues(fmt.Sprint("told alert ", at(told, "key")), told, "text", "since", "told", "by")
+		f.addValues(fmt.Sprint("told alert ", at(told, "key")), told, "text", "since", "told", "by", "codes")
+	}
+	for _, crontab := range list(at(a.ask("GET /v1/crontabs").json, "crontabs")) {
+		f.addValues("crontab", crontab, "user", "mistakes", "first_mistake")
+		for _, job := range list(at(crontab, "jobs")) {
+			f.addValues(fmt.Sprint("declared job ", at(job, "name")), job, "schedule", "time_zone", "connect_wait_ms")
+		}
 	}
 }
 
