@@ -25,6 +25,7 @@ type holdState struct {
 	since          time.Time // when the first holder arrived or the last one left
 	drainRequested bool      // the definition in force registered the instance as draining
 	released       bool      // the last holder left by calling Release
+	restored       bool      // the last holder crashed before this agent started
 }
 
 // A holder is one connection that holds an instance.
@@ -40,6 +41,8 @@ type holder struct {
 func (s Service) isHeld() bool { return s.hold != nil && len(s.hold.holders) > 0 }
 
 func (s Service) isAbandoned() bool { return s.hold != nil && len(s.hold.holders) == 0 }
+
+func (s Service) hasCrashed() bool { return s.isAbandoned() && !s.hold.released }
 
 // inMaintenance reports whether a held or abandoned instance was drained through Consul's API.
 func (s Service) inMaintenance() bool { return s.hold != nil && s.Draining && !s.hold.drainRequested }

@@ -1,6 +1,7 @@
 package registry
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -10,7 +11,8 @@ import (
 // An abandoned instance without an ExpireAfter of its own stays for defaultHoldExpiry. If its process has
 // crashed, it then becomes a leftover. A leftover stays while its service has no healthy instance in the
 // cluster, because the service would otherwise vanish from the status as if it had recovered. It has no
-// other purpose, so it reserves neither its name, its id nor any quota.
+// other purpose, so it reserves neither its name, its id nor any quota. A crashed instance that
+// is restored after a restart of the agent is a leftover from the start.
 const (
 	// defaultHoldExpiry gives an alert time to fire. PeerServiceDegraded must wait at least two minutes less.
 	defaultHoldExpiry = 10 * time.Minute
@@ -21,8 +23,16 @@ const (
 )
 
 func (s Service) isLeftover() bool {
-	hasCrashed := s.isAbandoned() && !s.hold.released
-	return hasCrashed && s.ExpireAfter == 0 && time.Since(s.hold.since) >= defaultHoldExpiry
+	if !s.hasCrashed() {
+		return false
+	}
+	isPastDefaultExpiry := s.ExpireAfter == 0 && time.Since(s.hold.since) >= defaultHoldExpiry
+	return s.hold.restored || isPastDefaultExpiry
+}
+
+// untilLeftoverExpiry returns how much longer the leftover s stays if its service does not recover.
+func (s Service) untilLeftoverExpiry() time.Duration {
+	return cmp.Or(s.ExpireAfter, maxLeftoverAge) - time.Since(s.hold.since)
 }
 
 // untilLeftoverCheck returns when to look at the leftover e again, or no more than 0 if it has expired.
@@ -31,7 +41,9 @@ func (r *Registry) untilLeftoverCheck(e *entry) time.Duration {
 	if len(r.cfg.Replacements(anyTags)) > 0 {
 		return 0
 	}
-	return min(leftoverCheckInterval, maxLeftoverAge-time.Since(e.hold.since))
+	// A restored instance is checked often at first, because the agent is about to learn of the other hosts.
+	interval := min(max(time.Since(e.added), minMaintenanceInterval), leftoverCheckInterval)
+	return min(interval, e.untilLeftoverExpiry())
 }
 
 // removeLeftovers removes the leftovers that have one of these words as their name or key.

@@ -21,19 +21,20 @@ const (
 )
 
 // maintainer does the background work of a Registry that may block on the disk: it removes
-// expired services, stores the health reports of TTL checks and the ports that have listened, and
-// retries failed writes of the state file.
+// expired services, stores the health reports of TTL checks, the ports that have listened and the
+// crashed instances, and retries failed writes of the state file.
 type maintainer struct {
 	registry          *Registry
 	wake              signal
 	reports           reportFile
 	ports             *sidefile.File[storedPorts]
+	crashes           *sidefile.File[storedCrashes]
 	expiredConfigured map[string]bool // keys of configured services that have expired and are not announced
 }
 
 func (m *maintainer) run(ctx context.Context) {
 	for {
-		wait := min(m.expire(), m.reports.store(m.registry, false), m.storePorts())
+		wait := min(m.expire(), m.reports.store(m.registry, false), m.storePorts(), m.storeCrashes())
 		if err := m.registry.flush(); errors.Is(err, diskqueue.ErrTimeout) {
 			wait = min(wait, time.Second) // the write may finish late and store a rejected change: overwrite it soon
 		} else if err != nil {
@@ -113,8 +114,13 @@ func (m *maintainer) expire() time.Duration {
 	// The removal takes effect even if the disk is full; flush stores it later.
 	_ = r.applyAndStore(true, func(h *hostState) error {
 		for _, e := range expired {
-			if h.find(e.Key()) == e { // else it was registered again just now
-				h.remove(e)
+			if h.find(e.Key()) != e { // it was registered again just now
+				continue
+			}
+			h.remove(e)
+			if e.isLeftover() {
+				r.logger.Info("removing a crashed instance that has been replaced or has expired", "service", text.Clip(e.Key()))
+			} else {
 				r.logger.Warn("a service has been critical for longer than expire_after; deregistering it", "service", text.Clip(e.Key()))
 			}
 		}

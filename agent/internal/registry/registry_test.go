@@ -79,10 +79,15 @@ func openRegistry(t *testing.T, disk *memFS, fixed ...Service) *Registry {
 }
 
 func openRegistryInBoot(t *testing.T, boot string, disk *memFS, fixed ...Service) *Registry {
-	r := Open(Config{
-		Node: "a", Services: fixed, DataDir: "/data", FS: disk, Dial: refuseDial, Logger: hclog.NewNullLogger(), kernelBoot: boot,
-		Replacements: func(cluster.Service) []netip.AddrPort { return nil },
-	})
+	return openRegistryWith(t, Config{Services: fixed, FS: disk, kernelBoot: boot, Replacements: func(cluster.Service) []netip.AddrPort { return nil }})
+}
+
+func openRegistryWith(t *testing.T, cfg Config) *Registry {
+	cfg.Node = "a"
+	cfg.DataDir = "/data"
+	cfg.Dial = refuseDial
+	cfg.Logger = hclog.NewNullLogger()
+	r := Open(cfg)
 	done := make(chan struct{})
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { defer close(done); r.maintainer.run(ctx) }()
