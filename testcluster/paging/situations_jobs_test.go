@@ -40,6 +40,18 @@ var retriedJobs = []situation{
 		tiles:  tiles{jobsFailing: 1},
 	},
 	{
+		name: "file of peer cron has an error on two hosts",
+		then: func(s *site) {
+			broken := api.Crontab{User: "root", Mistakes: 1, FirstMistake: "line 1: unknown unit"}
+			for range int(watched/minute) - 1 {
+				s.must(s.a.Client().DeclareCrontab(s.Context(), "jobs", broken))
+				s.must(s.b.Client().DeclareCrontab(s.Context(), "jobs", broken))
+				s.Sleep(minute)
+			}
+		},
+		alerts: []alert{fires(16*minute, "warning PeerProblem cluster=east code=cron_error")},
+	},
+	{
 		name:  "job succeeds in every run",
 		then:  func(s *site) { runBackToBack(s, 18, api.RunReport{Outcome: api.RunExited}) },
 		tiles: staysGreen,

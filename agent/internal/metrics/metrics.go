@@ -89,6 +89,7 @@ var (
 		"cluster", "name", "problem")
 	descSuspended = desc("suspended_until_timestamp_seconds", "Unix time at which the suspension of a job or an election ends, or +Inf if only a resume ends it.",
 		"cluster", "name", "by", "reason")
+	descProblems  = desc("problems", "Problems in this agent's status, by code; absent if there is none with that code.", "cluster", "code")
 	descOK        = desc("status_ok", "1 if this agent reports the cluster as healthy.")
 	descOwned     = desc("shards_owned", "Shards owned by candidates on this host.")
 	descConflicts = desc("shard_conflicts", "Hosts that disagree with the other candidates about the number of shards, summed over all elections.",
@@ -188,6 +189,9 @@ func (sample collector) Collect(ch chan<- prometheus.Metric) {
 	for _, name := range s.Expected.Unwatched {
 		gauge(descRunProblem, 1, s.Cluster.Label, name, string(api.RunUnwatched))
 	}
+	for code, count := range countByCode(s.Verdict.Problems) {
+		gauge(descProblems, float64(count), s.Cluster.Label, code)
+	}
 	gauge(descOK, oneIf(s.Verdict.OK))
 	gauge(descOwned, float64(owned))
 	gauge(descConflicts, float64(conflicts), s.Cluster.Label)
@@ -223,6 +227,14 @@ func (sample collector) Collect(ch chan<- prometheus.Metric) {
 	count(descAcquired, float64(st.Acquired))
 	count(descRenewed, float64(st.Renewed), "ok")
 	count(descRenewed, float64(st.RenewFailed), "failed")
+}
+
+func countByCode(problems []api.StatusProblem) map[string]int {
+	counts := map[string]int{}
+	for _, p := range problems {
+		counts[p.Code]++
+	}
+	return counts
 }
 
 func subjectsWith(s api.Status, condition api.Condition) (subjects []string) {
