@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
 const jobFailed = "warning PeerJobFailed cluster=east name=backup"
@@ -42,10 +43,10 @@ var retriedJobs = []situation{
 	{
 		name: "file of peer cron has an error on two hosts",
 		then: func(s *site) {
-			broken := api.Crontab{User: "root", Mistakes: 1, FirstMistake: "line 1: unknown unit"}
+			broken := jobapi.Crontab{User: "root", Mistakes: 1, FirstMistake: "line 1: unknown unit"}
 			for range int(watched/minute) - 1 {
-				s.must(s.a.Client().DeclareCrontab(s.Context(), "jobs", broken))
-				s.must(s.b.Client().DeclareCrontab(s.Context(), "jobs", broken))
+				s.must(s.jobapi.For(a.Client()).DeclareCrontab(s.Context(), "jobs", broken))
+				s.must(s.jobapi.For(b.Client()).DeclareCrontab(s.Context(), "jobs", broken))
 				s.Sleep(minute)
 			}
 		},

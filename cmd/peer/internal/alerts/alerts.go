@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -54,6 +55,7 @@ type look struct {
 	host          hostLog
 	log           *jobapi.AlertLog // nil if it is out of reach
 	local, shared []change
+	refusal       error // set if the agent does not let this user send alerts
 }
 
 // Run tells what has changed, if anything has.
@@ -157,11 +159,14 @@ func (c Config) look(ctx context.Context) (look, error) {
 	l := look{host: c.File.read()}
 	now := time.Now()
 	log, logErr := c.Agent.AlertLog(ctx, c.Name)
-	if !isOutage(logErr) && logErr != nil {
+	if logErr != nil && !isOutage(logErr) && !isRefusal(logErr) {
 		return l, logErr
 	}
 	alerts, err := c.Agent.Alerts(ctx)
 	switch {
+	case isRefusal(logErr):
+		l.refusal = logErr
+		alerts = refusedByAgent(cmp.Or(alerts.Node, l.host.Node, c.Host), logErr)
 	case isOutage(err):
 		alerts = withoutAgent(cmp.Or(l.host.Node, c.Host), err)
 	case err != nil:
@@ -174,7 +179,7 @@ func (c Config) look(ctx context.Context) (look, error) {
 			"run `peer doctor` on that host"))
 	}
 	l.judge = newJudge(alerts, bookOf(log), now, c.Remind)
-	if err == nil {
+	if err == nil && l.refusal == nil {
 		l.evidence = c.readEvidence(ctx, l.judge, slices.Concat(l.host.Open, l.host.Untold, log.Open, log.Untold))
 	}
 	l.local = l.changes(l.host.book, true)
@@ -252,13 +257,28 @@ func isOutage(err error) bool {
 	return errors.As(err, new(*api.UnreachableError))
 }
 
+// isRefusal reports whether err means that the caller is no operator, or lacks the token.
+func isRefusal(err error) bool {
+	p, ok := errors.AsType[*api.Problem](err)
+	return ok && (p.Status == http.StatusUnauthorized || p.Status == http.StatusForbidden)
+}
+
 // withoutAgent returns all that a host knows when its agent does not respond.
 func withoutAgent(node string, why error) api.Alerts {
-	p := describe.Raise(warning.NotReady, node, "the agent of "+node+" does not respond: "+why.Error(),
+	return onlyAgentProblem(node, "the agent of "+node+" does not respond: "+why.Error(),
 		"read its log on that host, for example with `journalctl -u peer`, and start or restart it")
+}
+
+// refusedByAgent is like withoutAgent for an agent that refuses this user, as one in a container refuses its host's root.
+func refusedByAgent(node string, why error) api.Alerts {
+	return onlyAgentProblem(node, "the agent of "+node+" refuses peer alerts, so this host reports no other problem: "+why.Error(),
+		"add the user of that cron line to the agent's access.operator_group, or pass the agent's token with --token-file; see `peer help security`")
+}
+
+func onlyAgentProblem(node, text, fix string) api.Alerts {
 	return api.Alerts{
 		Node:     node,
-		Problems: []api.StatusProblem{p},
+		Problems: []api.StatusProblem{describe.Raise(warning.NotReady, node, text, fix)},
 		Unknown: []api.SubjectKind{
 			api.SubjectRedis, api.SubjectMember, api.SubjectService, api.SubjectElection, api.SubjectJob, api.SubjectSuspension, api.SubjectWarning,
 		},
@@ -268,8 +288,8 @@ func withoutAgent(node string, why error) api.Alerts {
 // Test sends a message that needs no problem, once the agent has shown that this user may send alerts.
 func Test(ctx context.Context, c Config) error {
 	l, err := c.look(ctx)
-	if err != nil {
-		return err
+	if err != nil || l.refusal != nil {
+		return cmp.Or(err, l.refusal)
 	}
 	text := fmt.Sprintf("the alerts of %s arrive from %s; current problems: %d", c.Name, l.Node, len(l.Problems))
 	return c.Send(messageOf([]change{{verb: notice, alert: jobapi.ToldAlert{Key: "test"}, text: text}}))

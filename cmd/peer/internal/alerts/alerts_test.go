@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/base/warning"
 )
@@ -131,6 +132,56 @@ func TestEndOfAFlappingProblemWaitsForFifteenHealthyMinutes(t *testing.T) {
 		s.expect("an hour later", "PROBLEM job/sync")
 		s.runJob("sync", 0)
 		s.expect("at once after that", "RESOLVED job/sync")
+	})
+}
+
+func TestSuccessByHandEndsTheQuietMinutes(t *testing.T) {
+	withSite(t, func(s *site) {
+		for range 3 {
+			s.byHand = false
+			s.runJob("sync", 1)
+			s.expect("after a failure", "PROBLEM job/sync")
+			s.byHand = true
+			s.runJob("sync", 0)
+			s.expect("after the fix", "RESOLVED job/sync")
+		}
+	})
+}
+
+func TestFirstRunOfAJobIsAwaitedIfOnlyALockPrecedesIt(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.jobs["backup"] = api.Job{Name: "backup", Problem: api.RunOverdue}
+		s.expect("while it is overdue", "PROBLEM job/backup")
+		s.runJob("backup", 0)
+		s.jobs["backup"] = api.Job{Name: "backup", LastRun: s.jobs["backup"].LastRun, Running: &api.Run{ExpectMS: 60_000}}
+		s.expect("while it runs", "")
+		s.runJob("backup", 1)
+		s.expect("when it fails", "PROBLEM job/backup")
+	})
+}
+
+func TestLostHistoryIsNotResolvedByAMissedRun(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.hosts["a"].warnings = []string{warning.Unwatched}
+		s.expect("after the loss", "PROBLEM warning/unwatched")
+		s.hosts["a"].warnings = nil
+		s.jobs["backup"] = api.Job{Name: "backup", Problem: api.RunOverdue}
+		s.expect("after the missed time", "PROBLEM job/backup, NOTICE warning/unwatched")
+	})
+}
+
+func TestRefusalByTheAgentIsToldLikeItsDeath(t *testing.T) {
+	withSite(t, func(s *site) {
+		s.hosts["a"].isRefused = true
+		s.runJob("backup", 1)
+		got := s.expect("while a is refused", "PROBLEM agent/a | PROBLEM job/backup")
+		s.wantText(got, "access.operator_group, or pass the agent's token")
+		err := Test(t.Context(), Config{Agent: fakeAgent{s, "a"}, File: s.hosts["a"]})
+		if code, _ := exit.CodeOf(err); code != exit.Refused {
+			t.Errorf("Test = %v, with the exit status %d, want 77", err, code)
+		}
+		s.hosts["a"].isRefused = false
+		s.expect("once it is an operator", "RESOLVED agent/a")
 	})
 }
 

@@ -217,10 +217,12 @@ func (j judge) end(told jobapi.ToldAlert, local bool) (c change, ok bool) {
 	c.verb, c.text = j.outcome(c.alert)
 	// Even an agent that sees too few members can see that a service is back.
 	isFirstHand := c.verb == resolved && told.Kind == api.SubjectService && told.By == j.Node
+	// Whoever has rerun a job takes it for fixed, and must hear of its next failure.
+	isFixedByHand := c.verb == resolved && told.Kind == api.SubjectJob && j.ranByHand[told.Subject]
 	switch {
 	case c.verb == silent, isUnknown && !isFirstHand, !j.mayEnd(told):
 		return c, false
-	case told.Flaps && j.now.Sub(c.alert.HealthySince) < flapHold:
+	case told.Flaps && !isFixedByHand && j.now.Sub(c.alert.HealthySince) < flapHold:
 		return change{verb: silent, alert: c.alert}, told.HealthySince.IsZero()
 	}
 	return c, true

@@ -63,6 +63,8 @@ func (j judge) jobOutcome(told jobapi.ToldAlert) (verb, string) {
 		return notice, subject + " is no longer watched"
 	case hasSucceededSince(job, told.Since) && j.ranByHand[job.Name]:
 		return resolved, subject + " has succeeded on " + job.LastRun.Node + ", in a run by hand"
+	case mayFollowAPlainLock(job):
+		return silent, ""
 	case hasSucceededSince(job, told.Since):
 		return resolved, subject + " has succeeded on " + job.LastRun.Node
 	case job.Running != nil, job.Retrying, job.Problem != "", job.State == api.WorkPaused:
@@ -73,6 +75,12 @@ func (j judge) jobOutcome(told jobapi.ToldAlert) (verb, string) {
 		return notice, subject + " has not succeeded since, but its next run is now due " + describe.DueTime(*job.NextDue, j.now)
 	}
 	return notice, subject + " is no longer watched"
+}
+
+// mayFollowAPlainLock reports whether job is in what may be its first scheduled run. Its LastRun may then be a
+// `peer lock`, which the history marks as maintenance only once it knows the job.
+func mayFollowAPlainLock(job api.Job) bool {
+	return job.Running != nil && job.Running.ExpectMS != 0 && job.LastRun != nil && job.LastRun.ExpectMS == 0
 }
 
 // hasSucceededSince reports whether the last run of job has succeeded after its problem was found.
@@ -121,11 +129,14 @@ func (j judge) warningOutcome(told jobapi.ToldAlert, after string) (verb, string
 	missing := slices.IndexFunc(j.Problems, func(p api.StatusProblem) bool {
 		return p.Kind == api.SubjectMember && !slices.Contains(j.Alive, p.Subject)
 	})
+	overdue := slices.IndexFunc(j.Problems, func(p api.StatusProblem) bool { return p.Code == warning.JobOverdue })
 	switch {
 	case isHidden || len(j.Rebooting) > 0:
 		return silent, ""
 	case told.By != j.Node:
 		return notice, fmt.Sprintf("%s has stopped reporting, and %s does not see this: %s", told.By, j.Node, told.Text)
+	case told.Subject == warning.Unwatched && overdue >= 0:
+		return notice, fmt.Sprintf("this is no longer reported, perhaps only because %s is now overdue: %s", j.Problems[overdue].Subject, told.Text)
 	case missing >= 0:
 		return notice, fmt.Sprintf("this is no longer reported, perhaps only because %s is missing: %s", j.Problems[missing].Subject, told.Text)
 	}

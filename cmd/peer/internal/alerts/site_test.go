@@ -42,6 +42,7 @@ type site struct {
 type host struct {
 	state     api.State
 	agentDown bool
+	isRefused bool     // the user of its cron line is no operator
 	warnings  []string // the codes that only this host sees
 	stored    []byte
 }
@@ -175,6 +176,9 @@ func (a fakeAgent) Alerts(context.Context) (api.Alerts, error) {
 }
 
 func (a fakeAgent) AlertLog(context.Context, string) (log jobapi.AlertLog, err error) {
+	if a.hosts[a.name].isRefused {
+		return log, api.KindNotAllowed.Problem("root is not an operator", "")
+	}
 	if a.redisDown || a.hosts[a.name].agentDown {
 		return log, api.KindRedis.Problem("down", "")
 	}
