@@ -27,6 +27,18 @@ type Job struct {
 	// Attempt and Attempts number the newest run, while the job is being retried and after a retry has succeeded.
 	Attempt  int `json:"attempt,omitempty"`
 	Attempts int `json:"attempts,omitempty"`
+	// FailedAttempt replaces Attempt if the newest run is an attempt that has failed, and no other has followed in time.
+	FailedAttempt int `json:"failed_attempt,omitempty"`
+
+	// NotRunYet is set for a job of `peer cron` that is known only from its file.
+	NotRunYet bool `json:"not_run_yet,omitempty"`
+	// Undeclared is set if no file of `peer cron` has the job any more. State is then undeclared instead of ok.
+	Undeclared bool `json:"undeclared,omitempty"`
+	// Hosts has the first ten hosts whose `peer cron` has had the job in the last five minutes, and HostCount counts them all.
+	Hosts     []string `json:"hosts,omitempty"`
+	HostCount int      `json:"host_count,omitempty"`
+	// Warnings has cron_error and cron_differs, if they may concern this job.
+	Warnings []Warning `json:"warnings,omitempty"`
 
 	LastSuccess *time.Time  `json:"last_success"` // when the last successful run ended
 	NextDue     *time.Time  `json:"next_due"`     // null if that is unknown, or until a suspension without an end is over

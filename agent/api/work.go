@@ -20,6 +20,8 @@ const (
 	WorkFailed    WorkState = "failed"    // see RunFailed
 	WorkOverdue   WorkState = "overdue"   // see RunOverdue
 	WorkUnwatched WorkState = "unwatched" // Redis has lost its runs, and it has not run since
+	// WorkUndeclared means that no file of `peer cron` has the job any more, so nothing starts it. It keeps its deadline.
+	WorkUndeclared WorkState = "undeclared"
 )
 
 // The further states of an election or a shard.

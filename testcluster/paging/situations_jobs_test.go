@@ -45,8 +45,8 @@ var retriedJobs = []situation{
 		then: func(s *site) {
 			broken := jobapi.Crontab{User: "root", Mistakes: 1, FirstMistake: "line 1: unknown unit"}
 			for range int(watched/minute) - 1 {
-				s.must(s.jobapi.For(a.Client()).DeclareCrontab(s.Context(), "jobs", broken))
-				s.must(s.jobapi.For(b.Client()).DeclareCrontab(s.Context(), "jobs", broken))
+				s.must(jobapi.For(s.a.Client()).DeclareCrontab(s.Context(), "jobs", broken))
+				s.must(jobapi.For(s.b.Client()).DeclareCrontab(s.Context(), "jobs", broken))
 				s.Sleep(minute)
 			}
 		},

@@ -7,13 +7,15 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/jobs/expected"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/lockclient"
 )
 
 // A stalledElection is a stall with the hosts that are not to blame for it.
 type stalledElection struct {
 	api.StalledElection
-	able map[string]bool // the hosts whose candidates would do the work if they had the lock
+	able  map[string]bool // the hosts whose candidates would do the work if they had the lock
+	locks []string        // of the stalled shards
 }
 
 // report returns e for the status. It is marked as paused if it may only be waiting for a new primary,
@@ -27,15 +29,34 @@ func (e stalledElection) report(inRedis expected.Snapshot) api.StalledElection {
 	} else {
 		out.Paused = hasAble && mayBePaused
 	}
-	if !out.Paused {
+	holders, expiresIn := e.silentHolders(inRedis)
+	var reason string
+	switch {
+	case out.Paused:
+		reason = fmt.Sprintf("Redis restarted or failed over %v ago, and pauses the lock for its time to live", inRedis.Majority.Age.Truncate(time.Second))
+	case len(holders) > 0:
+		reason = fmt.Sprintf("the candidate waits for a lock that %s has stopped renewing, which expires in %v", describe.ShortList(holders), expiresIn.Round(time.Second))
+	default:
 		return out
 	}
 	out.Candidates = slices.Clone(out.Candidates)
 	for i, c := range out.Candidates {
 		if e.able[c.Node] {
-			out.Candidates[i].Reason = fmt.Sprintf("Redis restarted or failed over %v ago, and pauses the lock for its time to live",
-				inRedis.Majority.Age.Truncate(time.Second))
+			out.Candidates[i].Reason = reason
 		}
 	}
 	return out
+}
+
+// silentHolders returns the hosts that hold a stalled shard's lock but seem to be dead, and when the last of those
+// locks expires.
+func (e stalledElection) silentHolders(inRedis expected.Snapshot) (hosts []string, expiresIn time.Duration) {
+	for _, lock := range e.locks {
+		for _, hold := range inRedis.DoubtfulHolds(lock) {
+			hosts = append(hosts, hold.Node)
+			expiresIn = max(expiresIn, hold.ExpiresIn)
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts), expiresIn
 }

@@ -29,6 +29,7 @@ type Inputs struct {
 	Catalog   *catalog.State   // nil until the agent has joined
 	Absent    absence.Services // the services that went with stopped agents
 	Elections api.StatusElections
+	ShardSets []api.ShardSet // the elections in gossip; Build sets their states
 	InRedis   expected.Snapshot
 
 	Locks    api.StatusLocks
@@ -70,6 +71,7 @@ func Build(in Inputs) api.Status {
 	}
 	excuseSuspended(&s, v, in.InRedis.Suspensions)
 	s.Expected = api.StatusExpected{Known: len(in.InRedis.Names), Unknown: in.InRedis.Unknown, Unwatched: in.InRedis.Unwatched()}
+	s.Expected.Unconfirmed = in.InRedis.Unconfirmed(in.ShardSets)
 	s.Warnings = append(warnings(in, s.Node), in.InRedis.Warnings()...)
 	s.Cluster.Size = s.Cluster.Alive + s.Cluster.Suspect + s.Cluster.Failed + len(s.Cluster.Unseen)
 	for _, seed := range cs.Seeds {

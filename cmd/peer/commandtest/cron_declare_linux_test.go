@@ -2,12 +2,14 @@ package commandtest
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/app/jobs/jobapi"
+	"github.com/peerhq/peer/lockclient"
 )
 
 // notDue returns a file whose job backup is due in twelve hours.
@@ -26,6 +28,26 @@ func TestCronDeclaresItsJobsAndErrorsDirectlyAndThroughTheAgent(t *testing.T) {
 	wantPeer(t, a, exit.Negative, "has errors on a, so some jobs do not run there", "alerts")
 	s.cron("a", notDue(), "--now", "backup").wantEnd(1, "")
 	wantPeer(t, a, exit.Negative, "`peer cron --now backup FILE`", "alerts", "-o", "json")
+}
+
+func TestOnlyARunByHandIsASuccessOfAJobThatHasNotRunYet(t *testing.T) {
+	s := newCronSite(t, 0)
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + s.redis.Addr() })
+	file := strings.Replace(notDue(), "false", "true", 1)
+	s.cron("b", file).wantEnd(exit.OK, "")
+	lock := lockclient.RunReport{Name: "backup", Kind: lockclient.KindJob, Fence: uint64(time.Now().UnixMicro()), Outcome: lockclient.RunExited}
+	locks, err := lockclient.Start(lockclient.Config{URL: "redis://" + s.redis.Addr()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer locks.Close()
+	if err := locks.RecordRun(t.Context(), lock); err != nil { // as `peer lock backup -- true` does
+		t.Fatal(err)
+	}
+	wantPeer(t, a, exit.OK, "has not run yet", "jobs")
+	wantPeer(t, a, exit.OK, "idle <no value> [b]", "jobs", "-o", "template={{.state}} {{.last_success}} {{.hosts}}")
+	s.cron("b", file, "--now", "backup").wantEnd(exit.OK, "")
+	wantPeer(t, a, exit.OK, "* * * ok", "jobs")
 }
 
 func TestRerunRefusesAnotherUserThanThisHostHasDeclared(t *testing.T) {

@@ -9,7 +9,7 @@ import (
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
-// Caveats summarises the problems that do not affect the verdict, or returns "".
+// Caveats summarises the problems that do not affect the verdict, and the unconfirmed work, or returns "".
 func Caveats(s api.Status) string { return strings.Join(RankedCaveats(s), " and ") }
 
 // RankedCaveats returns the clauses of Caveats, worst first.
@@ -33,6 +33,12 @@ func RankedCaveats(s api.Status) (clauses []string) {
 		if !slices.Contains(clauses, clause) {
 			clauses = append(clauses, clause)
 		}
+	}
+	switch names := s.Expected.Unconfirmed; {
+	case len(names) == 1:
+		clauses = append(clauses, names[0]+" is unconfirmed")
+	case len(names) > 1:
+		clauses = append(clauses, ShortList(names)+" are unconfirmed")
 	}
 	return clauses
 }

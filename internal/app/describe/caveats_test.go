@@ -7,6 +7,18 @@ import (
 	"github.com/peerhq/peer/agent/api"
 )
 
+func TestUnconfirmedWorkIsTheLastCaveat(t *testing.T) {
+	s := api.Status{Expected: api.StatusExpected{Unconfirmed: []string{"scheduler"}}}
+	if got, want := Caveats(s), "scheduler is unconfirmed"; got != want {
+		t.Errorf("Caveats = %q, want %q", got, want)
+	}
+	s.Expected.Unconfirmed = []string{"backup", "scheduler"}
+	s.Verdict.Problems = []api.StatusProblem{Raise("job_failed", "x", "", "")}
+	if got, want := Caveats(s), "1 job needs attention and backup, scheduler are unconfirmed"; got != want {
+		t.Errorf("Caveats = %q, want %q", got, want)
+	}
+}
+
 func TestCaveatsNameEachKindOfProblemOnce(t *testing.T) {
 	for codes, want := range map[string]string{
 		"failed service_down":                 "",

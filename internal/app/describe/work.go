@@ -60,6 +60,10 @@ func RunState(job api.Job) api.WorkState {
 func Attempt(job api.Job) string {
 	attempt := fmt.Sprintf("attempt %d of %d", job.Attempt, job.Attempts)
 	switch {
+	case job.FailedAttempt > 0 && job.FailedAttempt >= job.Attempts:
+		return fmt.Sprintf("all %d attempts have failed", job.Attempts)
+	case job.FailedAttempt > 0:
+		return fmt.Sprintf("attempt %d of %d has failed, and no other has begun", job.FailedAttempt, job.Attempts)
 	case job.Attempt == 0:
 		return ""
 	case job.Running != nil:
@@ -68,4 +72,19 @@ func Attempt(job api.Job) string {
 		return attempt + " has failed, and another follows"
 	}
 	return "succeeded at " + attempt
+}
+
+// These clauses explain api.Job's fields of the same names.
+const (
+	Undeclared = "no file of peer cron declares it any more"
+	NotRunYet  = "has not run yet"
+)
+
+// Hosts lists the hosts whose `peer cron` calls job, or returns "".
+func Hosts(job api.Job) string {
+	list := strings.Join(job.Hosts, ", ")
+	if more := job.HostCount - len(job.Hosts); more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+	return list
 }

@@ -11,9 +11,11 @@ import (
 // Jobs returns the periodic jobs, judged as in Status.
 func (s Snapshot) Jobs() api.Jobs {
 	out := api.Jobs{AsOf: s.At, Jobs: []api.Job{}}
+	callers := s.crontabs.Callers()
 	for _, n := range s.Names {
 		if n.Kind == ledger.KindPeriodic {
 			job := s.job(n)
+			s.addFileFacts(&job, n, callers[n.Name])
 			job.State = s.stateOfJob(n, job)
 			out.Jobs = append(out.Jobs, job)
 		}
@@ -37,6 +39,8 @@ func (s Snapshot) stateOfJob(n Name, job api.Job) api.WorkState {
 		return api.WorkSuspended
 	case s.pauseExplains(n, unexcused):
 		return api.WorkPaused
+	case job.Undeclared:
+		return api.WorkUndeclared
 	case job.LastRun != nil && succeeded(n.Runs[0][0]):
 		return api.WorkOK
 	}
@@ -50,11 +54,9 @@ func (s Snapshot) job(n Name) api.Job {
 	if suspension.InForce(s.Suspensions.Now) {
 		job.Suspension = new(jobs.APISuspension(suspension))
 	}
+	job.Problem, _ = s.problemOf(n)
 	if s.isUnwatched(n) {
 		job.Problem = api.RunUnwatched
-	}
-	if job.Problem == "" {
-		job.Problem, _ = s.problemOf(n)
 	}
 	window := n.statedWindow(s.afterSuspension(n))
 	job.Schedule = window.Schedule
@@ -71,6 +73,7 @@ func (s Snapshot) job(n Name) api.Job {
 	job.Retrying = n.IsRetrying
 	job.Attempt = n.Attempt
 	job.Attempts = n.Attempts
+	job.FailedAttempt = n.FailedAttempt
 	if !n.LastSuccess.IsZero() {
 		job.LastSuccess = new(n.LastSuccess)
 	}
@@ -79,9 +82,7 @@ func (s Snapshot) job(n Name) api.Job {
 	}
 	if runs[0].Outcome == ledger.RunRunning {
 		job.Running = new(jobs.APIRun(runs[0]))
-		if hold, isKept := s.holdOrRemainsOf(n.Name, runs[0].Fence); isKept { // otherwise it has ended since its run was read
-			job.Unconfirmed = s.doubtAbout(hold)
-		}
+		job.Unconfirmed = s.doubtAboutRun(n.Name, runs[0])
 	}
 	// A run by hand before the first scheduled one leaves no summary.
 	if i := slices.IndexFunc(runs, succeeded); i >= 0 && job.LastSuccess == nil {
@@ -90,8 +91,13 @@ func (s Snapshot) job(n Name) api.Job {
 	return job
 }
 
-// isUnwatched reports whether nothing but its name is known of n, as after Redis has lost its data.
+// isUnwatched reports whether nothing but its name is known of n, as after Redis has lost its data. A job that has
+// since missed a declared time is overdue instead.
 func (s Snapshot) isUnwatched(n Name) bool {
 	hasCandidates := len(n.Lock.Holds()) > 0 || len(n.Lock.Waiters) > 0 || len(n.Roster.Holds()) > 0
-	return s.Unknown == nil && len(n.Runs) == 0 && !hasCandidates && !n.isOnlyDeclared
+	if s.Unknown != nil || len(n.Runs) > 0 || hasCandidates || n.isOnlyDeclared {
+		return false
+	}
+	problem, _ := s.problemOf(n)
+	return problem == ""
 }

@@ -29,6 +29,8 @@ type Name struct {
 	IsRetrying bool
 	// Attempt and Attempts number the newest run while IsRetrying is set, and after a retry has succeeded.
 	Attempt, Attempts int
+	// FailedAttempt replaces Attempt if the newest run is an attempt that has failed, and no other has followed in time.
+	FailedAttempt int
 
 	hasMaintenance bool
 	LastSuccess    time.Time // when its last successful run ended, or zero
@@ -177,8 +179,8 @@ func (n Name) judgeJob(now time.Time) (api.RunProblem, string) {
 	window, basis := n.windowAfter(last, now)
 	overdue := window.EndsBefore(now)
 	if len(n.Runs) == 0 {
-		if overdue && n.isOnlyDeclared {
-			return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it has never started, and %s", n.Name, basis)
+		if overdue { // it may have run before Redis lost its data
+			return api.RunOverdue, fmt.Sprintf("the job %s is overdue: no run is on record, and %s", n.Name, basis)
 		}
 		return "", ""
 	}
@@ -193,7 +195,11 @@ func (n Name) judgeJob(now time.Time) (api.RunProblem, string) {
 		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it has been running on %s for %s, and %s",
 			last.Name, last.Node, text.ShortDuration(age), basis)
 	case lastEnded >= 0 && !succeeded(runs[lastEnded]):
-		return api.RunFailed, describeFailure(runs[lastEnded], running, now)
+		failure := describeFailure(runs[lastEnded], running, now)
+		if n.FailedAttempt > 0 {
+			failure += fmt.Sprintf("; that was attempt %d of %d", n.FailedAttempt, n.Attempts)
+		}
+		return api.RunFailed, failure
 	case overdue:
 		return api.RunOverdue, fmt.Sprintf("the job %s is overdue: it last started %s ago, and %s", last.Name, text.ShortDuration(age), basis)
 	}

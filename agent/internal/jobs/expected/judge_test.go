@@ -184,6 +184,13 @@ func TestAdviceForAFailedJobNamesTheHostWithItsOutput(t *testing.T) {
 	}
 }
 
+func TestAdviceForAnUnknownOutcomeBeginsWithACheck(t *testing.T) {
+	s := Snapshot{At: now, Names: []Name{{Name: "x", Kind: ledger.KindPeriodic, Runs: []runs{{open(ledger.RunVanished, "a", hour)}}}}}
+	if w := s.Problems(); len(w) != 1 || !strings.HasPrefix(w[0].Fix, "first check whether its work was done") {
+		t.Errorf("Problems = %+v, want one that warns against a blind rerun", w)
+	}
+}
+
 func TestRunIsClassifiedByStopCauseBeforeReasonText(t *testing.T) {
 	for _, tt := range []struct {
 		run                  ledger.Run

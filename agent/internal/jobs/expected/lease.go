@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/internal/ledger"
@@ -78,4 +79,41 @@ func (n Name) running() (out []ledger.Run) {
 		}
 	}
 	return out
+}
+
+// Unconfirmed returns the jobs and elections that have a holder in doubt, sorted. announced are the elections in gossip,
+// whose states it sets.
+func (s Snapshot) Unconfirmed(announced []api.ShardSet) (names []string) {
+	isAnnounced := map[string]bool{}
+	for i, set := range announced {
+		isAnnounced[set.Name] = true
+		s.JudgeElection(&announced[i], nil, nil)
+	}
+	recorded := slices.DeleteFunc(s.RecordedElections(nil), func(set api.ShardSet) bool { return isAnnounced[set.Name] })
+	for _, set := range slices.Concat(announced, recorded) {
+		if slices.ContainsFunc(set.Shards, func(shard api.Shard) bool { return shard.Unconfirmed != "" }) {
+			names = append(names, set.Name)
+		}
+	}
+	for _, n := range s.Names {
+		if n.Kind == ledger.KindPeriodic && s.doubtAboutRun(n.Name, n.newestRun()) != "" {
+			names = append(names, n.Name)
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// doubtAboutRun says why nothing shows that run, of the job name, is still running. It returns "" if the run has ended.
+func (s Snapshot) doubtAboutRun(name string, run ledger.Run) string {
+	hold, isKept := s.holdOrRemainsOf(name, run.Fence)
+	if run.Outcome != ledger.RunRunning || !isKept { // it may have ended since it was read
+		return ""
+	}
+	return s.doubtAbout(hold)
+}
+
+// DoubtfulHolds returns the holds of an election's lock whose process may have died.
+func (s Snapshot) DoubtfulHolds(lock string) []lockclient.Hold {
+	return slices.DeleteFunc(slices.Clone(s.holds[lock]), func(hold lockclient.Hold) bool { return s.doubtAbout(hold) == "" })
 }

@@ -38,7 +38,14 @@ func TestWorkIsConfirmedOnlyByARecentRenewal(t *testing.T) {
 		if job := s.Jobs().Jobs[0]; job.State != tt.want || len(s.Problems()) > 0 {
 			t.Errorf("%s: the job is %s (%s) with the problems %v, want %s and none", name, job.State, job.Unconfirmed, s.Problems(), tt.want)
 		}
+		wantNamed := func(kind string) {
+			if got := s.Unconfirmed(nil); (len(got) == 1) != (tt.want == api.WorkUnconfirmed) {
+				t.Errorf("%s: Unconfirmed = %v for a %s that is %s", name, got, kind, tt.want)
+			}
+		}
+		wantNamed("job")
 		s.Names[0].Kind = ledger.KindLeader
+		wantNamed("leader")
 		if set := s.RecordedElections(nil)[0]; set.State != tt.want || set.Shards[0].WorkState != tt.want {
 			t.Errorf("%s: the election is %s and its leader %s, want %s", name, set.State, set.Shards[0].WorkState, tt.want)
 		}

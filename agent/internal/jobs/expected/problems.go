@@ -30,36 +30,6 @@ func (s Snapshot) Problems() (out []api.StatusProblem) {
 	return out
 }
 
-// advise returns the code of a problem that n has, and what to do about it.
-func (s Snapshot) advise(n Name, problem api.RunProblem) (code, fix string) {
-	seeHistory := "see " + hint.Command("peer history %s", n.Name)
-	forget := hint.Command("peer history --forget %s", n.Name)
-	seeOrRetire := seeHistory + "; if it is retired, run " + forget
-	rerun := hint.Command("peer job --now %s -- COMMAND", n.Name)
-	afterEdit := "; if you have changed its schedule, " + forget + " clears the old deadline"
-	if len(n.Periods) > 0 {
-		seeOrRetire = seeHistory + "; if it is retired, remove it from FILE and run " + forget
-		rerun = hint.Command("peer cron --now %s FILE", n.Name)
-		afterEdit = "; check that cron calls `peer cron FILE` on its hosts; to run it now, use " + rerun
-	}
-	switch problem {
-	case api.RunFailed:
-		failed := n.Runs[0][lastEndedRun(n.Runs[0])]
-		return warning.JobFailed, "its output is in cron's mail or in the log of " + withoutBackticks(failed.Node) + "; to repeat it, run " +
-			rerun + "; " + seeOrRetire
-	case api.RunOverdue:
-		fix = seeOrRetire
-		if hold, isHeld := s.holdOf(n.Name, n.newestRun().Fence); isHeld {
-			fix = fmt.Sprintf("if it hangs, stop its process on %s; use %s only as a last resort, because the job may keep running",
-				withoutBackticks(hold.String()), hint.Command("peer unlock --force %s", n.Name))
-		}
-		return warning.JobOverdue, fix + afterEdit
-	case api.RunFailing:
-		return warning.ElectionFailing, seeHistory + " and the candidates' logs"
-	}
-	return warning.NoCandidates, "start its candidates; " + seeOrRetire
-}
-
 // withoutBackticks keeps another user's text from posing as a command to run.
 func withoutBackticks(s string) string { return strings.ReplaceAll(s, "`", "'") }
 
@@ -75,11 +45,11 @@ func (s Snapshot) Unwatched() (names []string) {
 
 // Warnings says which work the agents cannot watch, and what is wrong with the files of `peer cron`.
 func (s Snapshot) Warnings() []api.Warning {
-	out := slices.Clone(s.crontabWarnings)
+	out := s.crontabFaults.warnings()
 	if names := s.Unwatched(); len(names) > 0 {
 		out = append(out, api.Warning{
 			Code: warning.Unwatched,
-			Text: "Redis has lost the history of " + describe.ShortList(names) + ", so no failed or missed run is reported until the next run",
+			Text: "Redis has lost the history of " + describe.ShortList(names) + ", so a failure of the last run would go unnoticed",
 			Fix:  "check whether the last runs succeeded; the warning ends when each has run again, or after `peer history --forget NAME`",
 		})
 	}

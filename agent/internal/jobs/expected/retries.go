@@ -11,10 +11,14 @@ import (
 	"github.com/peerhq/peer/lockclient"
 )
 
-// retryPatience is how long a failure with attempts left is withheld. A waiting host begins the next one within 25 s.
-const retryPatience = time.Minute
+const (
+	// retryDelay is the time within which a waiting host begins the next attempt: 25 s, and a margin for its start.
+	retryDelay = 30 * time.Second
+	// retryPatience is how long a failure with attempts left is withheld. It allows for a busy host.
+	retryPatience = 2 * retryDelay
+)
 
-// readRetries sets IsRetrying, Attempt and Attempts. It reads only the records of jobs whose runs look like attempts.
+// readRetries sets what a Name says about attempts. It reads only the records of jobs that have failed or just recovered.
 func (s *Snapshot) readRetries(ctx context.Context, c *lockclient.Client) error {
 	return inParallel(ctx, s.Names, func(ctx context.Context, n *Name) error {
 		if n.Kind != ledger.KindPeriodic || len(n.Runs) == 0 {
@@ -22,21 +26,36 @@ func (s *Snapshot) readRetries(ctx context.Context, c *lockclient.Client) error 
 		}
 		runs := n.Runs[0]
 		problem, _ := n.judgeJob(s.At)
-		mayBeRetrying := problem == api.RunFailed && (runs[0].Ended.IsZero() || s.At.Sub(runs[0].Ended) < retryPatience)
 		hasRecovered := succeeded(runs[0]) && len(runs) > 1 && !succeeded(runs[1])
-		if !mayBeRetrying && !hasRecovered {
+		if problem != api.RunFailed && !hasRecovered {
 			return nil
 		}
 		state, err := jobs.ReadJob(ctx, c, n.Name)
-		n.IsRetrying = mayBeRetrying && isRetrying(state, runs)
-		if record := state.Record; record != nil && record.Last.Fence == runs[0].Fence {
-			if n.IsRetrying || hasRecovered && record.Last.Attempt > 1 {
-				n.Attempt = record.Last.Attempt
-				n.Attempts = record.Last.Attempts
-			}
-		}
+		isRecent := runs[0].Ended.IsZero() || s.At.Sub(runs[0].Ended) < retryPatience
+		n.IsRetrying = problem == api.RunFailed && isRecent && isRetrying(state, runs)
+		n.numberAttempt(state)
 		return err
 	})
+}
+
+// numberAttempt numbers the newest run of n, if the job has several attempts.
+func (n *Name) numberAttempt(state api.JobState) {
+	newest := n.newestRun()
+	if state.Record == nil || state.Record.Last.Fence != newest.Fence || state.Record.Last.Attempts < 2 {
+		return
+	}
+	last := state.Record.Last
+	isRunning := newest.Outcome == ledger.RunRunning
+	isRetryDue := n.IsRetrying && (isRunning || state.Now.Sub(last.Ended) < retryDelay)
+	switch {
+	case isRetryDue, succeeded(newest) && last.Attempt > 1:
+		n.Attempt = last.Attempt
+	case !isRunning && !succeeded(newest):
+		n.FailedAttempt = last.Attempt
+	default:
+		return
+	}
+	n.Attempts = last.Attempts
 }
 
 // isRetrying reports whether all failures with which runs end are attempts of a scheduled time that may yet succeed. So
@@ -47,7 +66,8 @@ func isRetrying(state api.JobState, runs []ledger.Run) bool {
 	}
 	last := state.Record.Last
 	isRunning := last.Outcome == api.RunRunning && state.Hold != nil && state.Hold.Fence == last.Fence
-	awaitsAttempt := last.Attempt < last.Attempts && state.Now.Sub(last.Ended) < retryPatience
+	hostsStopWaiting := state.IsSuspended || !last.Next.IsZero() && !state.Now.Before(last.Next)
+	awaitsAttempt := last.Attempt < last.Attempts && !hostsStopWaiting && state.Now.Sub(last.Ended) < retryPatience
 	// The history gets the end of a run a moment after the record.
 	hasJustSucceeded := jobs.Succeeded(last.Outcome, last.ExitCode) && state.Now.Sub(last.Ended) < retryPatience
 	if last.Attempts < 2 || !(isRunning || awaitsAttempt || hasJustSucceeded) {

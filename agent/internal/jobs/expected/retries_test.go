@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/ledger"
 )
 
@@ -42,5 +43,30 @@ func TestFailureIsWithheldOnlyWhileAnotherAttemptMaySucceed(t *testing.T) {
 	}
 	if isRetrying(api.JobState{Now: now}, afterSuccess) {
 		t.Error("isRetrying = true for a job without a record, want false")
+	}
+}
+
+func TestNoAttemptIsPromisedOnceNoneCanFollow(t *testing.T) {
+	for name, tt := range map[string]struct {
+		attempt     int
+		ago, toNext time.Duration
+		isSuspended bool
+		want        string
+	}{
+		"an attempt is left":     {1, second, hour, false, "retrying: attempt 1 of 3 has failed, and another follows"},
+		"no host has begun it":   {1, retryDelay, hour, false, "retrying: attempt 1 of 3 has failed, and no other has begun"},
+		"the job is suspended":   {1, second, hour, true, "failed: attempt 1 of 3 has failed, and no other has begun"},
+		"its next time has come": {2, second, 0, false, "failed: attempt 2 of 3 has failed, and no other has begun"},
+		"it was the last":        {3, day, hour, false, "failed: all 3 attempts have failed"},
+	} {
+		run := exited("a", tt.ago+second, tt.ago, 1)
+		last := api.JobRun{Attempt: tt.attempt, Attempts: 3, Outcome: api.RunExited, ExitCode: 1, Ended: run.Ended, Next: now.Add(tt.toNext)}
+		state := api.JobState{Record: &api.JobRecord{Last: last}, Now: now, IsSuspended: tt.isSuspended}
+		n := Name{Name: "x", Kind: ledger.KindPeriodic, Runs: []runs{{run}}, IsRetrying: isRetrying(state, runs{run})}
+		n.numberAttempt(state)
+		job := Snapshot{At: now, Names: []Name{n}}.Jobs().Jobs[0]
+		if got := string(job.State) + ": " + describe.Attempt(job); got != tt.want {
+			t.Errorf("%s: the job is %q, want %q", name, got, tt.want)
+		}
 	}
 }

@@ -45,7 +45,8 @@ type Snapshot struct {
 	holds     map[string][]lockclient.Hold
 	holdsRead time.Time // by this host's clock
 
-	crontabWarnings []api.Warning
+	crontabs      declared.State
+	crontabFaults crontabFaults
 }
 
 // namesOnly returns what is still known of s at that age.
@@ -83,9 +84,13 @@ func Read(ctx context.Context, c *lockclient.Client, suspensions suspension.Stat
 	needsOlderRuns := func(n Name) bool {
 		problem, _ := n.judge(s.At)
 		mayShowLongerPauses := problem == api.RunOverdue && n.newestRun().Expect == 0 && len(n.Periods) == 0
-		return mayShowLongerPauses || n.hasMaintenance
+		mayHavePlainLocks := n.isOnlyDeclared && len(n.Runs) > 0
+		return mayShowLongerPauses || mayHavePlainLocks || n.hasMaintenance
 	}
 	if err := s.readRuns(ctx, c, allRuns, needsOlderRuns); err != nil {
+		return Snapshot{}, err
+	}
+	if err := s.dropPlainLocks(ctx, c); err != nil {
 		return Snapshot{}, err
 	}
 	if err := s.readRetries(ctx, c); err != nil {

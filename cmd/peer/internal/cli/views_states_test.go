@@ -132,6 +132,10 @@ func TestCommandsAndPageAgreeInEveryState(t *testing.T) {
 			s.finish("job-overdue", job, day, 2*day, 0)
 			s.finish("job-idle", job, lockclient.ExpectNever, time.Hour, 1)
 			s.finish("job-suspended", job, day, time.Hour, 0)
+			s.finish("job-undeclared", job, day, time.Hour, 0)
+			for _, jobs := range [][]jobapi.DeclaredJob{{{Name: "job-undeclared", Schedule: "@daily", TimeZone: "UTC"}}, nil} {
+				s.must(jobapi.For(s.agent).DeclareCrontab(s.Context(), "file", jobapi.Crontab{Jobs: jobs}))
+			}
 			s.begin("job-running", job, day)
 			s.begin("job-unconfirmed", job, day).DisableAutoRenew()
 			defer s.stand("leader-running", s.begin("leader-running", leader, 0), api.CandidateState{})()
@@ -158,11 +162,14 @@ func TestCommandsAndPageAgreeInEveryState(t *testing.T) {
 			s.must(s.locks.RecordRun(s.Context(), lockclient.RunReport{Name: "job-retrying", Fence: attempt.Fence(), Outcome: lockclient.RunExited, ExitCode: 1}))
 			s.Sleep(2 * time.Second)
 			s.requireAgreement("job-ok", "job-failed", "job-overdue", "job-idle", "job-suspended", "job-running", "job-unconfirmed", "job-retrying",
-				"leader-running", "leader-unconfirmed", "leader-stalled", "leader-suspended", "leader-failing", "leader-unhealthy", "leader-unowned")
+				"job-undeclared", "leader-running", "leader-unconfirmed", "leader-stalled", "leader-suspended", "leader-failing", "leader-unhealthy", "leader-unowned")
 			status, err := s.agent.Status(s.Context())
 			s.must(err)
 			if problems := fmt.Sprint(status.Verdict.Problems); strings.Contains(problems, "unconfirmed") {
 				s.Errorf("the problems are %s, want none about unconfirmed work", problems)
+			}
+			if got, want := status.Expected.Unconfirmed, []string{"job-unconfirmed", "leader-unconfirmed"}; !slices.Equal(got, want) {
+				s.Errorf("the status calls %q unconfirmed, want %q", got, want)
 			}
 		})
 	})

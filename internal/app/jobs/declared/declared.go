@@ -4,12 +4,16 @@
 // Any user may declare anything, so a declaration holds no command and no path, and never decides whether a job runs.
 //
 //	declared.go  writing and reading Redis
-//	state.go     which declarations are in force, as pure functions
-//	window.go    when a declared job is due and overdue, also pure
+//	text.go      a parsed declaration
+//	state.go     what the hosts declare now
+//	periods.go   which schedule was in force when
+//	window.go    when a declared job is due and overdue
+//	variants.go  whether the hosts disagree about a schedule
 package declared
 
 import (
 	"context"
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"regexp"
@@ -20,7 +24,6 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/jobs/jobapi"
-	"github.com/peerhq/peer/internal/app/jobs/schedule"
 	"github.com/peerhq/peer/internal/ledger"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -33,6 +36,12 @@ const (
 	// MaxText is the limit of a user's name and of a mistake, in bytes.
 	MaxText = 400
 )
+
+// DefaultPath is the file that `peer cron --now` and `--check` read without an argument.
+const DefaultPath = "/etc/peer/jobs.cron"
+
+// FileID names the file at an absolute path without revealing the path.
+func FileID(path string) string { return fmt.Sprintf("%.16x", sha256.Sum256([]byte(path))) }
 
 var fileID = sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(`^[[:alnum:]]{1,64}$`) })
 
@@ -56,21 +65,12 @@ func isInvalid(job jobapi.DeclaredJob) bool {
 	return job.Name == "" || !isLine(job.Name, lockclient.MaxName) || !isLine(job.Schedule+job.TimeZone, MaxSize)
 }
 
-// A Reader reads the declarations, and parses each text only once. The zero value is ready for concurrent use.
+// A Reader reads the declarations. It parses each text only once, and goes through the past ones only after an edit, so
+// that the cost of a read follows today's jobs. The zero value is ready for concurrent use.
 type Reader struct {
 	mu    sync.Mutex
 	texts map[string]*text // by digest; a map is never changed once it is here
-}
-
-// A text is a parsed declaration.
-type text struct {
-	jobapi.Crontab
-	jobs map[string]job // those whose schedule this host can read, by name
-}
-
-type job struct {
-	jobapi.DeclaredJob
-	schedule schedule.Schedule
+	past  past
 }
 
 // Read returns the present declarations.
@@ -85,14 +85,16 @@ func (r *Reader) Read(ctx context.Context, l *ledger.Ledger) (State, error) {
 		if err != nil {
 			return State{}, fmt.Errorf("read the declared jobs: %w", err)
 		}
+		parser := newParser(texts)
 		for i, digest := range missing[:min(len(missing), len(encoded))] {
-			texts[digest] = parse(encoded[i])
+			texts[digest] = parser.parse(encoded[i])
 		}
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.texts = texts
-	return State{index, texts}, nil
+	r.past = r.past.updated(termsOf(index, texts), index.Forgotten)
+	return State{index, texts, r.past}, nil
 }
 
 // known returns the texts of index that r has, and the digests of the others.
@@ -110,29 +112,6 @@ func (r *Reader) known(index ledger.CrontabIndex) (texts map[string]*text, missi
 		}
 	}
 	return texts, missing
-}
-
-// parse returns nil for a text that is missing or damaged.
-func parse(encoded string) *text {
-	t := &text{jobs: map[string]job{}}
-	if json.Unmarshal([]byte(encoded), &t.Crontab) != nil {
-		return nil
-	}
-	zones := map[string]schedule.Zone{} // a look-up reads a file
-	for _, declared := range t.Jobs {
-		zone, isLoaded := zones[declared.TimeZone]
-		if !isLoaded {
-			var err error
-			if zone, err = schedule.ZoneNamed(declared.TimeZone); err != nil {
-				continue
-			}
-			zones[declared.TimeZone] = zone
-		}
-		if s, err := zone.ParseCrontab(strings.Fields(declared.Schedule)); err == nil {
-			t.jobs[declared.Name] = job{declared, s}
-		}
-	}
-	return t
 }
 
 // Forget makes the past declarations of the job name count no longer, and reports whether it was declared. A file that

@@ -154,8 +154,7 @@ func TestForgottenJobReturnsOnlyIfItIsDeclaredAgain(t *testing.T) {
 func TestSchedulesDifferOnlyAfterAnHourOnLiveHosts(t *testing.T) {
 	f := newFleet(t)
 	variants := func() string {
-		s := f.state()
-		return fmt.Sprint(s.Variants("backup", s.Periods()["backup"], time.Hour))
+		return fmt.Sprint(f.state().Variants("backup", time.Hour))
 	}
 	for minute := 0; minute <= 60; minute += 4 {
 		when := at("1 12:00").Add(time.Duration(minute) * time.Minute).Format("2 15:04")
@@ -172,6 +171,84 @@ func TestSchedulesDifferOnlyAfterAnHourOnLiveHosts(t *testing.T) {
 	f.call("1 13:06", "a", "backup 3")
 	if got := variants(); got != "[]" {
 		t.Errorf("if b is down, the variants = %s, want none", got)
+	}
+	f.call("1 13:20", "a", "backup 3")
+	f.call("1 13:20", "b", "backup 5")
+	if got := variants(); got == "[]" {
+		t.Error("once b calls again, there are no variants, want them at once")
+	}
+	f.call("1 13:21", "b", "backup 3")
+	if got := variants(); got != "[]" {
+		t.Errorf("once the files agree, the variants = %s, want none", got)
+	}
+	f.call("3 12:00", "b", "backup 3")
+	f.call("3 12:01", "a", "backup 5")
+	if got := variants(); got != "[]" {
+		t.Errorf("during a deploy two days later, the variants = %s, want none", got)
+	}
+}
+
+func TestCallersAreTheHostsThatStillCallAJob(t *testing.T) {
+	f := newFleet(t)
+	f.call("1 12:00", "b", "billing 3", "backup 4")
+	f.call("1 12:00", "a", "billing 3", "backup 4")
+	f.call("1 12:01", "a", "invoices 3", "backup 4")
+	if got, want := fmt.Sprint(f.state().Callers()), "map[backup:[a b] billing:[b] invoices:[a]]"; got != want {
+		t.Errorf("after a rename on a, the callers = %s, want %s", got, want)
+	}
+	f.call("1 12:06", "a", "invoices 3", "backup 4")
+	if got, want := fmt.Sprint(f.state().Callers()), "map[backup:[a] invoices:[a]]"; got != want {
+		t.Errorf("after b has stopped, the callers = %s, want %s", got, want)
+	}
+}
+
+func TestJobIsDroppedUntilAnotherSchedulerRunsIt(t *testing.T) {
+	f := newFleet(t)
+	f.call("1 03:00", "a", "backup 3", "other 4")
+	f.call("1 03:01", "a", "other 4")
+	s := f.state()
+	for _, tt := range []struct {
+		name, lastRun string
+		want          bool
+	}{{"backup", "1 03:01", true}, {"backup", "2 03:00", false}, {"other", "1 03:00", false}, {"unknown", "1 03:00", false}} {
+		if got := s.DroppedSince(tt.name, at(tt.lastRun)); got != tt.want {
+			t.Errorf("DroppedSince(%s, %s) = %v, want %v", tt.name, tt.lastRun, got, tt.want)
+		}
+	}
+}
+
+func TestPastEditsAreNeitherCopiedNorWalkedAgain(t *testing.T) {
+	f := newFleet(t)
+	var r Reader
+	read := func() State {
+		state, err := r.Read(t.Context(), f.hosts["b"])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return state
+	}
+	for edit := range 10 {
+		f.call(fmt.Sprintf("1 12:%02d", edit), "a", "backup 3", fmt.Sprint("edited ", edit))
+		read()
+	}
+	f.call("1 12:10", "b", "own 5")
+	before := read()
+	for _, text := range before.texts {
+		if j := text.job("backup"); j != nil && j != before.Periods()["backup"][0].job {
+			t.Fatal("each text has its own copy of the unchanged job, want one for all")
+		}
+	}
+	f.call("1 12:11", "a", "backup 3", "edited 9")
+	if after := read(); &after.Periods()["edited"][0] != &before.Periods()["edited"][0] {
+		t.Error("a call without an edit has made the reader compute the periods again")
+	}
+	f.redis.SetTime(at("1 12:12"))
+	if _, err := Forget(t.Context(), f.hosts["a"], "backup"); err != nil || read().Periods()["backup"] != nil {
+		t.Errorf("after Forget (error %v), the reader still has the job", err)
+	}
+	f.call("1 12:13", "a", "backup 3", "edited 9")
+	if got := read().Periods()["backup"]; len(got) != 1 || !got[0].Since.Equal(at("1 12:12")) {
+		t.Errorf("after the next call, the periods = %v, want one since the Forget", got)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/peerhq/peer/internal/app/jobs/schedule"
 	"github.com/peerhq/peer/internal/ledger"
 )
 
@@ -23,11 +22,18 @@ func (w Window) EndsBefore(t time.Time) bool { return !w.Deadline.IsZero() && w.
 // Every schedule in force counts, because each one runs the job. A replaced schedule counts only if the job was already
 // overdue by it. So an edit moves a deadline, but clears none that has passed.
 func NextWindow(periods []Period, last ledger.Run, recorded Window) (next Window) {
-	periods = slices.DeleteFunc(slices.Clone(periods), func(p Period) bool { return !p.isInForce() && p.Until.Before(last.Started) })
-	if len(periods) == 0 || recorded.EndsBefore(periods[0].Since) {
+	matters := func(p Period) bool { return p.isInForce() || !p.Until.Before(last.Started) }
+	first := slices.IndexFunc(periods, matters)
+	if first < 0 || recorded.EndsBefore(periods[first].Since) {
 		return recorded
 	}
-	for _, p := range periods {
+	for _, p := range periods[first:] {
+		if next.EndsBefore(p.Since) { // no later period can have an earlier deadline
+			break
+		}
+		if !matters(p) {
+			continue
+		}
 		w := p.windowAfter(last, recorded)
 		counts := w.EndsBefore(p.Until) || p.isInForce()
 		isEarlier := next.Deadline.IsZero() || w.EndsBefore(next.Deadline)
@@ -44,49 +50,6 @@ func (p Period) windowAfter(last ledger.Run, recorded Window) Window {
 	if hasStatedIt {
 		return recorded
 	}
-	due, deadline := p.schedule.DueAfter(latest(p.Since, last.Started), time.Duration(p.ConnectWaitMS)*time.Millisecond)
+	due, deadline := p.schedule.DueAfter(latest(p.Since, last.Started), p.connectWait())
 	return Window{due, deadline, p.Schedule}
-}
-
-// A Variant is one of the schedules of a job.
-type Variant struct {
-	Schedule, TimeZone string
-	Nodes              []string // sorted
-}
-
-// Variants returns the schedules under which cron has been calling the job name for at least d, if they differ.
-// periods are those of the job.
-func (s State) Variants(name string, periods []Period, d time.Duration) (variants []Variant) {
-	if len(periods) < 2 {
-		return nil
-	}
-	var known []job
-	for _, host := range s.index.Hosts {
-		t := s.texts[host.Digest]
-		if t == nil || !s.isCalled(host) {
-			continue
-		}
-		j := t.jobs[name]
-		isLasting := slices.ContainsFunc(periods, func(p Period) bool {
-			return p.DeclaredJob == j.DeclaredJob && p.isInForce() && s.index.Now.Sub(p.Since) >= d
-		})
-		if !isLasting {
-			continue
-		}
-		i := slices.IndexFunc(known, func(other job) bool { return schedule.Agree(j.schedule, other.schedule, s.index.Now) })
-		if i < 0 {
-			i = len(known)
-			known = append(known, j)
-			variants = append(variants, Variant{Schedule: j.Schedule, TimeZone: j.TimeZone})
-		}
-		variants[i].Nodes = append(variants[i].Nodes, host.Node)
-	}
-	if len(variants) < 2 {
-		return nil
-	}
-	for _, v := range variants {
-		slices.Sort(v.Nodes)
-	}
-	slices.SortFunc(variants, func(a, b Variant) int { return slices.Compare(a.Nodes, b.Nodes) })
-	return variants
 }
