@@ -393,6 +393,10 @@ func (d *Detail) showStateOfWork(s Snapshot, b timelineBuilder) {
 		d.Noun = "job"
 		d.State = b.iconOfWork(name, s.Jobs[job].State)
 		d.Summary = b.jobNote(s.Jobs[job])
+		d.addFact("called by peer cron on", describe.Hosts(s.Jobs[job]))
+		for i, w := range s.Jobs[job].Warnings {
+			d.Problems = append(d.Problems, warningRow(i, w))
+		}
 	case u != nil && slices.Contains(u.Names, name):
 		d.State = "suspect"
 		d.Summary = describeUnknown(u, name)

@@ -53,6 +53,9 @@ func (b timelineBuilder) jobNote(job api.Job) string {
 	if describe.ToneOf(job.State) >= describe.ToneWarn {
 		facts = append(facts, sanitize(string(job.State)))
 	}
+	if job.Undeclared {
+		facts = append(facts, describe.Undeclared)
+	}
 	if attempt := describe.Attempt(job); attempt != "" {
 		facts = append(facts, attempt)
 	}
@@ -68,15 +71,22 @@ func (b timelineBuilder) jobNote(job api.Job) string {
 	if r := job.LastRun; r != nil {
 		facts = append(facts, describe.WithForcedStop(b.describeRun(*r, " on "+sanitize(r.Node)), r.ForcedStop))
 	}
-	success := "no success is known"
-	if job.LastSuccess != nil {
-		success = "last success " + formatAgo(b.now, *job.LastSuccess)
+	switch {
+	case job.NotRunYet:
+		facts = append(facts, describe.NotRunYet)
+	case job.LastSuccess != nil:
+		facts = append(facts, "last success "+formatAgo(b.now, *job.LastSuccess))
+	default:
+		facts = append(facts, "no success is known")
 	}
-	facts = append(facts, success)
 	if job.Schedule != "" {
 		facts = append(facts, "schedule "+sanitize(job.Schedule))
 	}
-	if job.NextDue != nil && !job.Retrying { // a retry comes before that time
+	switch {
+	case job.NextDue == nil, job.Retrying: // a retry comes before that time
+	case job.Undeclared && job.NextDue.After(b.now):
+		facts = append(facts, "it will miss its time on "+describe.DateIn(*job.NextDue, sanitize(job.TimeZone)))
+	default:
 		facts = append(facts, describe.Due(*job.NextDue, sanitize(job.TimeZone), b.now))
 	}
 	return strings.Join(facts, "; ")
@@ -99,6 +109,7 @@ func (b timelineBuilder) plainLock(name string) Timeline {
 		out.State = "left"
 		out.Note += "; not a watched job"
 	}
+	out.isRetired = out.State == "left"
 	return b.finishJob(out)
 }
 

@@ -28,7 +28,11 @@ func TestRowOfAJobHasTheFactsOfTheJobList(t *testing.T) {
 		"suspect: unconfirmed; began on b 5 min ago, but it is silent; no success is known": {
 			State: api.WorkUnconfirmed, Running: running, Unconfirmed: "it is silent",
 		},
-		"left: exit 3 on a, 10 min ago; no success is known; schedule never":               {State: api.WorkIdle, Schedule: "never", LastRun: failure},
+		"left: exit 3 on a, 10 min ago; no success is known; schedule never": {State: api.WorkIdle, Schedule: "never", LastRun: failure},
+		"left: has not run yet; schedule @daily":                             {State: api.WorkIdle, NotRunYet: true, Schedule: "@daily"},
+		"suspect: undeclared; no file of peer cron declares it any more; no success is known; it will miss its time on Tue 2026-11-24 13:00 (UTC)": {
+			State: api.WorkUndeclared, Undeclared: true, TimeZone: "UTC", NextDue: new(asOf.Add(time.Hour)),
+		},
 		"suspect: unwatched; no success is known":                                          {State: api.WorkUnwatched},
 		"left: suspended: new disks (root on a, until it is resumed); no success is known": {State: api.WorkSuspended, Suspension: suspension},
 		"failed: failed; suspended: new disks (root on a, until it is resumed); exit 3 on a, 10 min ago; no success is known": {
@@ -42,6 +46,21 @@ func TestRowOfAJobHasTheFactsOfTheJobList(t *testing.T) {
 				t.Errorf("with %+v the row is\n%s\nwant\n%s", query, got, want)
 			}
 		}
+	}
+}
+
+func TestLockOfAnUnconfirmedHolderShowsTheDoubt(t *testing.T) {
+	s := web.Snapshot{Status: api.Status{AsOf: asOf}}
+	for name, state := range map[string]api.WorkState{"dead": api.WorkUnconfirmed, "live": api.WorkRunning} {
+		s.RecordedShards = append(s.RecordedShards, api.ShardSet{Name: name, Shards: []api.Shard{{Node: "a", Fence: 7, WorkState: state}}})
+		s.Locks.Locks = append(s.Locks.Locks, api.Lock{Name: name, Fence: 7, Holder: &api.LockHolder{Node: "a"}})
+	}
+	var got []string
+	for _, row := range web.NewView(s).Locks.Rows {
+		got = append(got, row.Name+" "+row.State+" "+row.HolderState)
+	}
+	if want := []string{"dead suspect unconfirmed", "live held "}; !slices.Equal(got, want) {
+		t.Errorf("locks = %q, want %q", got, want)
 	}
 }
 

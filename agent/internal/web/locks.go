@@ -27,11 +27,11 @@ type Lock struct {
 	Key         string   `json:"key"`
 	Name        string   `json:"name"`
 	Link        string   `json:"link"`
-	State       string   `json:"state"` // "held", or "freed" if no process holds the lock
+	State       string   `json:"state"` // "held", "suspect" if its holder is unconfirmed, or "freed" if it has none
 	NodeLink    string   `json:"host"`  // URL of Node's detail page, if Node is a member
 	Node        string   `json:"node"`  // name of the holder's member
 	Process     string   `json:"process"`
-	HolderState string   `json:"dead"`  // the state of the holder's member, if it is not alive
+	HolderState string   `json:"dead"`  // "unconfirmed", or the state of the holder's member if it is not alive
 	Fence       string   `json:"fence"` // the fencing token
 	Remaining   string   `json:"left"`  // remaining lease time, as text
 	RemainingMS string   `json:"left_ms"`
@@ -55,7 +55,7 @@ const maxWaiters = 5
 // locksTable returns the locks that match f. Elections are built on locks and have their own
 // section, so their locks appear only as a number in Total. A lock's own detail page lists it in
 // any case.
-func locksTable(s Snapshot, f filter) Locks {
+func locksTable(s Snapshot, holders map[holder]api.WorkState, f filter) Locks {
 	states := newHostStates(s.Members)
 	elections := NewElectionIndex(s.Shards)
 	out := Locks{Rows: []Lock{}}
@@ -66,7 +66,7 @@ func locksTable(s Snapshot, f filter) Locks {
 			continue
 		}
 		all++
-		rows := filterSlice(lockRows(l, states, s.Status.AsOf), func(r Lock) bool {
+		rows := filterSlice(lockRows(l, states, holders, s.Status.AsOf), func(r Lock) bool {
 			unmatchedWords := f.wordsNotIn(r.Name, r.Node, r.Process, r.HolderState)
 			for _, w := range r.Waiters {
 				unmatchedWords = unmatchedWords.wordsNotIn(w.Text)
@@ -111,7 +111,7 @@ func locksTable(s Snapshot, f filter) Locks {
 }
 
 // lockRows returns one row for each holder of l, or a single row if l has no holder.
-func lockRows(l api.Lock, states hostStates, now time.Time) []Lock {
+func lockRows(l api.Lock, states hostStates, holders map[holder]api.WorkState, now time.Time) []Lock {
 	free := Lock{
 		Key:         l.Name,
 		Name:        sanitize(l.Name),
@@ -140,6 +140,10 @@ func lockRows(l api.Lock, states hostStates, now time.Time) []Lock {
 		}
 		if states[h.Node] != "" {
 			r.NodeLink = linkTo(KindMember, h.Node)
+		}
+		if holders[holder{l.Name, h.Fence}] == api.WorkUnconfirmed && !h.Released {
+			r.State = iconOf(api.WorkUnconfirmed)
+			r.HolderState = string(api.WorkUnconfirmed)
 		}
 		if st := states[h.Node]; st != "" && st != api.StateAlive {
 			r.HolderState = string(st) // a hint only: the lock is held until its lease expires

@@ -37,6 +37,7 @@ type Timeline struct {
 	Incidents []Event    `json:"ends"` // the latest failures, handovers and gaps, newest first
 
 	reported  bool      // the status reports a problem with it
+	isRetired bool      // it is grey because nobody watches it, so it follows the jobs that are idle
 	troubleAt time.Time // when the last run of a job with a problem ended
 }
 
@@ -178,6 +179,10 @@ func compareTimelines(a, b Timeline) int {
 		return -1
 	case b.reported && !a.reported:
 		return 1
+	case a.isRetired && !b.isRetired:
+		return 1
+	case b.isRetired && !a.isRetired:
+		return -1
 	}
 	return cmp.Or(cmp.Compare(stateOrder[a.State], stateOrder[b.State]), b.troubleAt.Compare(a.troubleAt), compareNatural(a.Name, b.Name))
 }

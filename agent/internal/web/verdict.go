@@ -51,7 +51,7 @@ func newVerdict(st api.Status) Verdict {
 	}
 	if caveats := describe.RankedCaveats(st); st.Verdict.OK && len(caveats) > 0 {
 		out.State = "warn"
-		out.Text = "The cluster is healthy, but " + caveats[0]
+		out.Text = "The cluster is healthy, but " + sanitize(caveats[0])
 		if others := len(caveats) - 1; others > 0 {
 			out.Text += " (and " + plural(others, "more problem") + ")"
 		}

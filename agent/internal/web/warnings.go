@@ -36,10 +36,14 @@ func warningRows(st api.Status, elections ElectionIndex) []Warning {
 	for i, w := range st.Warnings {
 		isShown := w.Code == warning.Expected || w.Code == warning.Dev && st.Node.Mode == api.ModeDev // above, and as a badge
 		if !isShown {
-			out = append(out, Warning{Key: rowKey(i, w.Code), Code: sanitize(w.Code), Text: sanitize(w.Text), Fix: parseAdvice(w.Fix)})
+			out = append(out, warningRow(i, w))
 		}
 	}
 	return out
+}
+
+func warningRow(i int, w api.Warning) Warning {
+	return Warning{Key: rowKey(i, w.Code), Code: sanitize(w.Code), Text: sanitize(w.Text), Fix: parseAdvice(w.Fix)}
 }
 
 func problemRow(p api.StatusProblem) Warning {

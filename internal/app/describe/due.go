@@ -8,5 +8,10 @@ func Due(due time.Time, zone string, now time.Time) string {
 	if due.Before(now) {
 		verb = "was"
 	}
-	return "next run " + verb + " due " + due.Format("Mon 2006-01-02 15:04") + " (" + zone + ")"
+	return "next run " + verb + " due " + DateIn(due, zone)
+}
+
+// DateIn formats t, which must have the offset of the named zone.
+func DateIn(t time.Time, zone string) string {
+	return t.Format("Mon 2006-01-02 15:04") + " (" + zone + ")"
 }

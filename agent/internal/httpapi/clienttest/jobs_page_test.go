@@ -36,10 +36,6 @@ func TestStatusPageLeadsToTheCause(t *testing.T) {
 		run(t, ctx, chromedp.Navigate(url+query))
 		return ctx
 	}
-	wantText := func(t *testing.T, ctx context.Context, selector, want string) {
-		t.Helper()
-		waitFor(t, ctx, selector+" to contain "+want, "document.querySelector(`"+selector+"`)?.innerText.includes(`"+want+"`)")
-	}
 
 	t.Run("a problem links to its job, whose page begins with the state and the fix", func(t *testing.T) {
 		ctx := open(t, failedBackup(), "")
