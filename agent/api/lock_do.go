@@ -44,10 +44,9 @@ func (c *Client) Do(ctx context.Context, name string, o LockOptions, f func(ctx 
 	if o.AtMost < 0 {
 		return KindBadRequest.Problem(fmt.Sprintf("LockOptions.AtMost is negative (%v)", o.AtMost), "use a positive duration, or 0 for no limit")
 	}
-	own := *c
-	own.http = c.private.get(c.http)
-	defer func() { c.private.put(own.http) }()
-	lease, err := newLockWaiter(&own, name, o).acquire(ctx)
+	own, done := c.withOwnConnection()
+	defer done()
+	lease, err := newLockWaiter(own, name, o).acquire(ctx)
 	if err != nil {
 		return err
 	}

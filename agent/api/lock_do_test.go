@@ -269,6 +269,21 @@ func TestDoReleasesALockGrantedDuringCancellation(t *testing.T) {
 	})
 }
 
+func TestAcquireReleasesALockGrantedDuringCancellation(t *testing.T) {
+	withLeaseServer(t, func(t *testing.T, s *leaseServer, c *api.Client) {
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		s.onGrant = func() {
+			cancel()
+			time.Sleep(time.Millisecond)
+		}
+		if _, err := c.Acquire(ctx, "demo", api.LockOptions{AtLeast: time.Hour}); !errors.Is(err, context.Canceled) {
+			t.Errorf("Acquire = %v, want context.Canceled", err)
+		}
+		s.wantUnusedRelease(t)
+	})
+}
+
 // Cancelling Do half-closes its connection, so that connection must not be shared with other calls.
 func TestDoUsesOwnConnectionSoCancellationCannotBreakOtherCalls(t *testing.T) {
 	s := &leaseServer{releases: make(chan api.LeaseRequest, 1)}
