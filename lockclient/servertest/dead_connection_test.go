@@ -134,6 +134,29 @@ func TestClientOpensFewConnectionsToSlowRedis(t *testing.T) {
 	}
 }
 
+// A renewal on an open connection to a slow Redis is overdue after two round trips. The search for a working connection
+// and the repeated renewal then take a fixed number more.
+func TestDeadConnectionToASlowRedisIsFoundAfterTwoRoundTrips(t *testing.T) {
+	locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+		const roundTrip = time.Second
+		f := &locktest.Firewall{}
+		l := locktest.Hold(t, w.Client("a", f.Between(w.Host("a"))), "demo")
+		w.Redis.Slow(roundTrip)
+		time.Sleep(time.Minute)
+		for renewed := l.Deadline(); l.Deadline().Equal(renewed); {
+			time.Sleep(10 * time.Millisecond)
+		}
+		f.Forget(0)
+		worst := w.TTL
+		for start := time.Now(); time.Since(start) < w.TTL; time.Sleep(10 * time.Millisecond) {
+			worst = min(worst, time.Until(l.Deadline()))
+		}
+		if want := 7 * time.Second; worst < want {
+			t.Errorf("the remaining lease dropped to %v of %v, want at least %v", worst, w.TTL, want)
+		}
+	})
+}
+
 // lingeringConn has SetLinger, like a *net.TCPConn.
 type lingeringConn struct {
 	net.Conn

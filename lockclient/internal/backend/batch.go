@@ -61,6 +61,7 @@ type batch struct {
 	groups []group // calls that are sent as one script, see merge.go
 
 	overlaps bool // it has been in flight beside another ordinary batch; guarded by Server.mu
+	mustDial bool // it has found no idle connection to a slow server
 
 	wait        *attemptCmd    // follows cmds; nil unless a call has a Confirmation
 	waitTimeout time.Duration  // how long wait may block
@@ -256,6 +257,7 @@ func (s *Server) nextBatch(l lane) *batch {
 		bt.cmds[i] = a
 	}
 	s.merge(bt)
+	bt.mustDial = s.mustDial(bt)
 	return bt
 }
 

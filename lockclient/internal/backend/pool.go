@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -22,6 +23,19 @@ func (s *Server) idleByPool() (commands, pipelines int) {
 func (s *Server) idleConns() int {
 	commands, pipelines := s.idleByPool()
 	return commands + pipelines
+}
+
+// mustDial reports whether the pool that bt will use has no idle connection. It does not look if the server is so fast
+// that a dial makes no batch overdue.
+func (s *Server) mustDial(bt *batch) bool {
+	if time.Duration(s.b.lastRoundTrip.Load()) < fastRoundTrip {
+		return false
+	}
+	commands, pipelines := s.idleByPool()
+	if bt.usePipelinePool || len(bt.pipeline()) > 1 {
+		return pipelines == 0
+	}
+	return commands == 0
 }
 
 // exhaustedPools reports which pools of the user-supplied client (Config.Redis) would make a

@@ -55,14 +55,17 @@ func (s *Server) checkAt(t time.Time) {
 // into one round trip.
 const callsPerTrip = 100
 
-// overdueRoundTrips exceeds the three round trips of a batch that must open its connection first. A probe
-// occupies all idle connections, so with less, each probe of a slow server would cause the next one.
-const overdueRoundTrips = 4
+// dialRoundTrips is how much longer a batch takes if it must open its connection first: TCP's handshake, and HELLO.
+const dialRoundTrips = 2
 
-// allowedDuration returns how long bt may take before it is overdue: at least atLeast, and at least
-// overdueRoundTrips recent round trips. A large batch gets longer, and so does one that ends with a WAIT.
+// allowedDuration returns how long bt may take before it is overdue: at least atLeast, and at least two recent round
+// trips, so that a slow server gets few connections. A large batch gets longer, and so does one that ends with a WAIT.
+// So does one that must dial: a probe occupies all idle connections, and would otherwise cause the next probe.
 func (s *Server) allowedDuration(bt *batch, atLeast time.Duration) time.Duration {
-	roundTrips := overdueRoundTrips + len(bt.calls)/callsPerTrip
+	roundTrips := 2 + len(bt.calls)/callsPerTrip
+	if bt.mustDial {
+		roundTrips += dialRoundTrips
+	}
 	return max(atLeast, bt.waitTimeout+time.Duration(roundTrips)*time.Duration(s.b.lastRoundTrip.Load()))
 }
 
