@@ -47,7 +47,7 @@
 //
 // Fencing: each time a lock is granted, it comes with a fencing token, a number that is greater
 // than all earlier tokens for that lock. This remains true even if Redis loses its data, provided
-// that the Redis server's clock has not been set back.
+// that the Redis server's clock has not been set back. A released lock leaves no key after a minute.
 //
 // Fairness: waiters acquire the lock in the order in which they requested it, across all processes,
 // and TryAcquire does not jump the queue. Waiters do not poll, because a release notifies the next

@@ -15,8 +15,7 @@ import (
 )
 
 const (
-	// testLock is the name of the lock that Examine and Mark take. They share one name, because
-	// each name leaves a fencing token counter in Redis for a day.
+	// testLock is the name of the lock that Examine and Mark take.
 	testLock    = "peer doctor"
 	testLockTTL = 2 * time.Second // frees the lock of Mark if the process is killed
 )

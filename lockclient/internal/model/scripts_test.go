@@ -181,7 +181,7 @@ func TestLateRenewalDoesNotShortenMinimumHoldTime(t *testing.T) {
 // that.
 func TestFencingTokenWorksIfRedisSETLacksTheGETOption(t *testing.T) {
 	s := newScenario(t)
-	acquire := source(t, "acquire.lua", &scriptBug{"Redis 6.0", "raisefence.lua", "'90000000', 'GET')", "'90000000', 'UNKNOWN')"})
+	acquire := source(t, "acquire.lua", &scriptBug{"Redis 6.0", "raisefence.lua", "counter_ms, 'GET')", "counter_ms, 'UNKNOWN')"})
 	for _, want := range []string{"3599090000", "3599090001"} { // the clock is frozen
 		locktest.Must[any](t)(s.rdb.Eval(t.Context(), acquire, scenarioKeys, "a/1", 900, "m", "x 0 0 p a").Result())
 		if got, _ := s.mini.Get("f"); got != want || s.mini.TTL("f") != locktest.FenceLife {

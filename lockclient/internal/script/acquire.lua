@@ -22,6 +22,7 @@ local call, id, ttl, meta = redis.call, ARGV[1], ARGV[2], ARGV[3]
 -- Fast path: a new exclusive request for a lock with no holder and no queue.
 if string.find(ARGV[4], '^x %d+ 0 ') and call('EXISTS', KEYS[1], KEYS[3], KEYS[5]) == 0 then
 --#include clock.lua
+--#include raisefloor.lua
 --#include grantfree.lua
 end
 

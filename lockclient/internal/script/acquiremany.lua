@@ -19,6 +19,7 @@ local function are_free(first, last)
 end
 
 --#include clock.lua
+--#include raisefloor.lua
 local ttl, meta = ARGV[2], ARGV[3]
 local function grant(KEYS, id, fence)
 --#include grantfree.lua

@@ -2,6 +2,7 @@
 -- fencing token, normally the server time in µs) and the server time in ms, both as strings.
 local function next_fence()
 --#include clock.lua
+--#include raisefloor.lua
 --#include raisefence.lua
   return fence, since
 end

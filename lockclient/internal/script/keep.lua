@@ -11,6 +11,4 @@ local keep_ms = tonumber(ARGV[3]) -- also the upper bound, in case the clock was
 local left_ms = math.min(keep_ms, string.match(held, '|%d+|(%d+)|') + keep_ms - t[1] * 1000 - math.floor(t[2] / 1000))
 left_ms = math.max(tonumber(ARGV[2]), left_ms, redis.call('PTTL', KEYS[1]))
 redis.call('PEXPIRE', KEYS[1], string.format('%.0f', left_ms))
-local fence_key = KEYS[1] .. ':f'
---#include extendfence.lua
 return 1

@@ -28,8 +28,8 @@ func ScanPattern(prefix string) string {
 	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(prefix) + "{*"
 }
 
-// IsFenceKey reports whether key is the key of a lock's fencing token counter. That key remains for
-// a day after the lock was last used.
+// IsFenceKey reports whether key is the key of a lock's fencing token counter. That key outlasts
+// a short hold.
 func IsFenceKey(key string) bool { return strings.HasSuffix(key, "}:f") }
 
 // escapeName escapes braces, which would end the hash tag of the key.

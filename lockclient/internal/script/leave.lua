@@ -26,13 +26,9 @@ if held then
   local keep_ms = tonumber(ARGV[3]) -- also the upper bound, in case the clock was set back
   local fence, since = string.match(held, '|(%d+)|(%d+)|')
   local left_ms = math.min(keep_ms, since + keep_ms - now)
-  local is_record = string.find(held, '"role":"record"', 1, true) -- its name is used once, and its fence guards nothing
   if left_ms > 0 then
     -- Prefix the id with =, so that a renewal still in flight cannot change the expiry.
     redis.call('SET', KEYS[1], '=' .. held, 'PX', string.format('%.0f', left_ms))
-    local fence_key = KEYS[2]
---#include extendfence.lua
-    if is_record then redis.call('PEXPIRE', fence_key, string.format('%.0f', left_ms)) end
     -- The first two waiters have a timer for the end of the hold, which has just moved.
     for _, waiter in ipairs(redis.call('ZRANGE', KEYS[3], 0, 1)) do
       notify_waiter(waiter, 'ask ' .. waiter .. ' ' .. fence .. ' 0 0 ' .. KEYS[1])
@@ -40,7 +36,6 @@ if held then
     return 1
   end
   redis.call('DEL', KEYS[1])
-  if is_record and keep_ms > 0 then redis.call('DEL', KEYS[2]) end
   hand_over(0)
   return 1
 end

@@ -1,16 +1,15 @@
--- raisefence.lua is included to turn the local fence, the server time in µs as a string, into the
+-- raisefence.lua is included to turn the local fence, a string from raisefloor.lua, into the
 -- next fencing token. If the stored counter (KEYS[2]) is not less, fence becomes the counter plus
 -- one. Then fence is stored as the counter. So the token rises with every grant, also after the
 -- counter has expired or was lost with the data.
 --
--- The counter lasts for 25 hours (90000000 ms), an hour more than the longest time to live. They
--- count from when the clock has reached the counter, so it expires only when the clock is that far
--- ahead of it.
-local last = redis.pcall('SET', KEYS[2], fence, 'PX', '90000000', 'GET')
+-- The counter lasts for counter_ms, which raisefloor.lua sets. If the counter has raised the token, the floor does not
+-- cover that token. The counter then lasts until the clock is 25 hours (90000000 ms) ahead of it.
+local last = redis.pcall('SET', KEYS[2], fence, 'PX', counter_ms, 'GET')
 if last then
   if type(last) == 'table' then -- Redis 6.0 has no SET with GET; any other error recurs below
     last = redis.call('GETSET', KEYS[2], fence)
-    redis.call('PEXPIRE', KEYS[2], '90000000')
+    redis.call('PEXPIRE', KEYS[2], counter_ms)
   end
   if last and (#last > #fence or #last == #fence and last >= fence) and tonumber(last) then
     local ahead_ms = math.min(math.max((tonumber(last) - tonumber(fence)) / 1000, 0), 1e15)

@@ -8,6 +8,4 @@ local held = redis.call('GET', KEYS[1])
 --#include checkowner.lua
 local left_ms = math.max(tonumber(ARGV[2]), redis.call('PTTL', KEYS[1]))
 redis.call('PEXPIRE', KEYS[1], string.format('%.0f', left_ms))
-local fence_key = KEYS[1] .. ':f'
---#include extendfence.lua
 return 1

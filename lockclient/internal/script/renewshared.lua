@@ -12,8 +12,5 @@ local expires_at = redis.call('ZSCORE', KEYS[5], ARGV[1])
 redis.call('ZREMRANGEBYSCORE', KEYS[5], '-inf', now)
 if not expires_at or tonumber(expires_at) <= now then return 0 end
 --#include sharedholds.lua
-local left_ms = tonumber(ARGV[2])
-put_shared_hold(ARGV[1], now, left_ms)
-local fence_key = string.sub(KEYS[5], 1, -3) .. ':f'
---#include extendfence.lua
+put_shared_hold(ARGV[1], now, tonumber(ARGV[2]))
 return 1

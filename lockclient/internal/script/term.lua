@@ -52,6 +52,8 @@ if action == 'write' then
 elseif action == replid and not began then
   begin_term()
 end
+-- A server with a term has all keys of the prefix, so its locks can share a floor; see raisefloor.lua.
+if began and action ~= 'read' then redis.pcall('SET', term_key .. ':fence', '0', 'NX') end
 local reviewed = began and notes and not promoted and (must_stay == 0 or leased or syncs == notes.covered)
 if heartbeat and must_stay > 0 then
   local is_due = now - heartbeat.sent >= 1000

@@ -13,8 +13,8 @@ import (
 const (
 	// lockKeyPrefix begins the keys of locks and of the history, with the default redis.prefix.
 	lockKeyPrefix = "peer:"
-	// maxSweepInterval bounds the error for the one key that peer's scripts do not always declare:
-	// the fencing token counter, which outlasts its lock by 25 hours.
+	// maxSweepInterval bounds how late a key expires that no command names, such as the fencing token
+	// counter of a lock that is no longer used.
 	maxSweepInterval = time.Minute
 )
 
