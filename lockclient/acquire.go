@@ -182,6 +182,7 @@ const maxLateGrants = 3
 // is counted from then.
 func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, sent lease.Moment, err error) {
 	for attempt := 1; ; attempt++ {
+		r.queuedUnder = nil
 		if c.closing.Load() {
 			return a, sent, ErrClosed
 		}
@@ -226,6 +227,9 @@ func (c *Client) sendAcquire(ctx context.Context, r *request) (a script.Answer, 
 		}
 		r.mayBeInRedis = r.mayBeInRedis || err != nil || a.Held || r.Claim > 0
 		r.ticket = cmp.Or(a.Ticket, r.ticket)
+		if err == nil {
+			r.queuedUnder = trusted
+		}
 		sent = sent.Add(reply.Delay)
 		if c.servers > 0 && trusted == nil {
 			err = c.applyMajority(ctx, r, reply, a, err)
@@ -272,6 +276,7 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 	for failures := 0; ; {
 		grant, retry, w, failure := c.requests.nextStep(r)
 		r.HandedOver = c.requests.handedOver(r)
+		span := c.spanOfHandOver(r, grant, w.Queue)
 		switch {
 		case c.closing.Load():
 			return nil, ErrClosed
@@ -279,8 +284,8 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 			return nil, fmt.Errorf("wait for %q: %w", r.name, context.Cause(ctx))
 		case isFinal(failure):
 			return nil, failure
-		case grant.Fence != 0 && c.trustsHandOvers():
-			if l, err := c.acceptGrant(ctx, r, grant, w.SentAt, r.Claim); !errors.Is(err, errLateGrant) {
+		case span > 0:
+			if l, err := c.acceptGrant(ctx, r, grant, w.SentAt, span); !errors.Is(err, errLateGrant) {
 				return l, err
 			}
 			fallthrough
@@ -319,10 +324,6 @@ func (c *Client) wait(ctx context.Context, r *request) (*Lock, error) {
 		}
 	}
 }
-
-// trustsHandOvers reports whether a message that hands over a lock is a grant. Otherwise it is a hint
-// to ask again, because only an acquisition checks the server's uptime, its term and its replicas.
-func (c *Client) trustsHandOvers() bool { return c.cfg.QuietAfterStart == 0 && c.rules().Count == 0 }
 
 // retryQueued repeats the acquisition for the queued request r. It returns nil, nil if r stays in
 // the queue.

@@ -45,7 +45,7 @@ func (rt *requestTable) deliver(m script.Message) {
 	case m.Kind == script.KindRetry:
 		r.retryNow()
 	default:
-		r.lastGrant = lease.Grant{Fence: m.Fence, Since: m.Since}
+		r.lastGrant = lease.Grant{Fence: m.Fence, Since: m.Since, Span: m.Claim, Evidence: m.Evidence}
 		r.waiter.RecordGrant(r.lastGrant)
 		r.signal()
 	}

@@ -14,6 +14,8 @@ type trustedTerm struct {
 	server backend.Identity
 	ref    script.TermRef
 	age    time.Duration // when it was checked
+	// evidence is what a hand-over reports while this term lasts.
+	evidence string
 }
 
 // trust stores term, the result of a check that ended with err, or else forgets the trusted term.
@@ -26,9 +28,10 @@ func (w *termWatcher) trust(term script.Term, err error) {
 		return
 	}
 	w.trusted.Store(&trustedTerm{
-		server: backend.Identity{ReplicationID: term.ID, Evicted: term.Evicted},
-		ref:    term.Ref(w.c.cfg.Prefix),
-		age:    term.Age,
+		server:   backend.Identity{ReplicationID: term.ID, Evicted: term.Evicted},
+		ref:      term.Ref(w.c.cfg.Prefix),
+		age:      term.Age,
+		evidence: term.Evidence(),
 	})
 }
 

@@ -22,6 +22,7 @@ type Command struct {
 	Source     string // Lua source if Args are an EVALSHA, for a server that lacks the script
 	NoResend   bool   // the command must not be repeated
 	ReadOnly   bool   // success does not prove that Redis accepts writes
+	Overtakes  bool   // it need not wait for other commands with its key
 	Merger     Merger // nil unless the command may be merged with others of its batch
 }
 

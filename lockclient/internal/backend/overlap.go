@@ -29,7 +29,7 @@ const (
 // of its own. A call that waits for the batch before it takes up to two round trips. There are three guards:
 //
 //   - Calls with the same key never overlap, so a withdrawal follows its abandoned acquisition, and waiters
-//     queue in the order in which they came.
+//     queue in the order in which they came. The exception is a Command that Overtakes, such as a release.
 //   - Nothing but a full batch follows a batch that has taken two round trips, so a slow server gets few connections.
 //   - If a further connection is refused or stays silent, its calls are sent again without overlap.
 //
@@ -61,7 +61,7 @@ func (o *overlap) admit(queue []*call, now time.Time, roundTrip time.Duration, l
 	if !mayOverlap || !isWorthwhile || len(o.inFlight) >= limit {
 		return 0
 	}
-	if i := slices.IndexFunc(queue[:n], func(c *call) bool { return o.keys[c.Key] > 0 }); i >= 0 {
+	if i := slices.IndexFunc(queue[:n], func(c *call) bool { return o.keys[c.Key] > 0 && !c.Overtakes }); i >= 0 {
 		return i
 	}
 	return n

@@ -15,6 +15,10 @@ func ClaimFor(ttl time.Duration) time.Duration { return min(ttl, max(time.Second
 type Grant struct {
 	Fence uint64 // fencing token; 0 means no grant
 	Since int64  // time of the grant, in Unix ms on Redis's clock
+
+	// Only a message has these two.
+	Span     time.Duration // for how long Redis keeps the hold
+	Evidence string        // describes the server and its term at the time of the grant, or is empty
 }
 
 // A QueueState is the state of a waiter in the queue, as Redis has reported it.
@@ -70,7 +74,7 @@ func (w *Waiter) RequireRetry() {
 	w.awaitingAnswer = true
 }
 
-// Next returns the pending grant, which lasts for Claim counted from SentAt, or else whether to
+// Next returns the pending grant, which lasts for at least Claim, counted from SentAt, or else whether to
 // repeat the acquisition. If too little of the grant is left for its first renewal, which may need
 // a new connection, Next drops the grant and reports retry, because a repeated acquisition grants a
 // whole time to live.

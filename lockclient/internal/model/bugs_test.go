@@ -40,8 +40,8 @@ func TestModelInvariantsCatchPlantedBugs(t *testing.T) {
 
 var scriptBugs = []scriptBug{
 	{"who is cut off is granted", "handover.lua", "elseif tonumber(deadline) > tonumber(since) then", "elseif deadline then"},
-	{"who is gone is granted", "handover.lua", "granted = failed_over or notify_mode == 'p' or notify_mode == 's' or publish(notify_mode, channel, '')", "granted = true"},
-	{"who may not be subscribed yet is passed over", "handover.lua", "granted = failed_over or notify_mode == 'p' or notify_mode == 's' or", "granted = failed_over or"},
+	{"who is gone is granted", "handover.lua", "granted = is_assumed_live or is_subscribed", "granted = true"},
+	{"who may not be subscribed yet is passed over", "handover.lua", "failed_over or notify_mode == 'p' or notify_mode == 's'", "failed_over"},
 	{"all are passed over", "handover.lua", "failed_over = no_waiter_subscribed()", "failed_over = false"},
 	{"a record stays after its turn", "handover.lua", "    redis.call('HDEL', KEYS[4], id)\n", ""},
 	{"the last is first", "handover.lua", "ZPOPMIN", "ZPOPMAX"},
@@ -72,7 +72,7 @@ var scriptBugs = []scriptBug{
 	{"force calls nobody", "force.lua", "hand_over(0)\n", ""},
 	{"a fence is given twice", "raisefence.lua", "tonumber(last) + 1", "tonumber(last)"},
 	{"a fence equal to the time is given twice", "raisefence.lua", "last >= fence", "last > fence"},
-	{"the fence counter is not kept", "raisefence.lua", "'SET', KEYS[2], fence, 'PX', '90000000', 'GET')", "'GET', KEYS[2])"},
+	{"the fence counter is not kept", "raisefence.lua", "'SET', KEYS[2], fence, 'PX', counter_ms, 'GET')", "'GET', KEYS[2])"},
 	{"the cut off are shown", "inspect.lua", "if deadline and deadline > now then", "if deadline then"},
 }
 

@@ -15,6 +15,7 @@ type Call struct {
 	Source     string // Lua source, for a server that has not cached the script
 	NoResend   bool   // the call must not be repeated; all others are idempotent
 	ReadOnly   bool   // for health tracking: success does not prove that Redis accepts writes
+	Overtakes  bool   // it need not wait for the calls of other requests for its lock
 	Merger     Merger // nil unless the call may be merged with others of its batch
 }
 
@@ -154,7 +155,9 @@ func (r *Request) Release(value string, atLeast time.Duration) Call {
 	if atLeast > 0 || r.Limit != Exclusive || r.needsTombstone() {
 		return r.Leave(value, atLeast)
 	}
-	return r.mergeable(release.call(&r.Keys, r.Keys.all[:], r.ID), releaseMany)
+	c := release.call(&r.Keys, r.Keys.all[:], r.ID)
+	c.Overtakes = !r.Unanswered // then every call in flight is a waiter's, which the release would only keep waiting
+	return r.mergeable(c, releaseMany)
 }
 
 // NoSharedHold is the value with which Leave does not search the shared holds for the request.

@@ -243,6 +243,8 @@ type Message struct {
 	Since int64 // time of the grant, in Unix ms on Redis's clock
 	Claim time.Duration
 	Key   string // Redis key of the lock
+	// Evidence describes the server and its term at the time of a grant, or is empty. See Term.Evidence.
+	Evidence string
 }
 
 // KeyWasMissing reports whether the hold in a KindLost message had expired or was deleted, as
@@ -267,7 +269,12 @@ func DecodeMessage(payload string) (m Message, ok bool) {
 	if err1 != nil || err2 != nil || err3 != nil || fence == 0 {
 		return Message{}, false
 	}
-	return Message{Kind: f[0], ID: f[1], Fence: fence, Since: since, Claim: millis(claim), Key: f[5]}, true
+	m = Message{Kind: f[0], ID: f[1], Fence: fence, Since: since, Claim: millis(claim), Key: f[5]}
+	if key, evidence, found := strings.CutLast(m.Key, "} "); found { // a lock's name has its braces escaped
+		m.Key = key + "}"
+		m.Evidence = evidence
+	}
+	return m, true
 }
 
 // maxDuration bounds the durations that are read. No hold lasts longer.

@@ -120,6 +120,10 @@ func FuzzDecodeMessage(f *testing.F) {
 		if name, named := NameOf("peer:", got.Key); !ok || got != want || !named || name != s {
 			t.Errorf("grant for lock %q: DecodeMessage = %+v, %v and NameOf = %q, %v, want the original message and name", s, got, ok, name, named)
 		}
+		want.Evidence = Term{ID: "ab", Evicted: 1, Began: 2}.Evidence()
+		if got, _ := DecodeMessage("grant a/b/1 5 6 7 " + want.Key + " ab 1 2"); got != want {
+			t.Errorf("grant with evidence for lock %q: DecodeMessage = %+v, want %+v", s, got, want)
+		}
 	})
 }
 

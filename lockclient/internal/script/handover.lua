@@ -26,10 +26,12 @@ local function no_waiter_subscribed()
   end
   return true
 end
+--#include evidence.lua
 -- hand_over grants a lock that has no exclusive holder, and shared_count shared ones, to the first
 -- live waiter. If that waiter shares the lock, the following ones get it too, as long as their
 -- limits allow. If caller_id is among them, it gets the lock for ttl, and "fence since" is
--- returned. Other waiters get it for their claim, and are sent a message.
+-- returned. Other waiters are sent a message, and get it for their claim, or else for a whole time
+-- to live if evidence.lua allows that.
 --
 -- A waiter is dropped if its deadline has passed, or if its process is not subscribed. But if no
 -- waiter at all is subscribed, this server has probably just become the primary and they are all
@@ -66,13 +68,19 @@ local function hand_over(shared_count, caller_id, ttl)
       if granted then
         caller_grant, claim = fence .. ' ' .. since, ttl
       elseif tonumber(deadline) > tonumber(since) then
-        granted = failed_over or notify_mode == 'p' or notify_mode == 's' or publish(notify_mode, channel, '')
+        local is_assumed_live = failed_over or notify_mode == 'p' or notify_mode == 's'
+        local is_subscribed = not is_assumed_live and publish(notify_mode, channel, '')
+        granted = is_assumed_live or is_subscribed
         if not granted and failed_over == nil then
           failed_over = no_waiter_subscribed()
           granted = failed_over
         end
         if granted then
-          publish(notify_mode, channel, 'grant ' .. id .. ' ' .. fence .. ' ' .. since .. ' ' .. claim .. ' ' .. KEYS[1])
+          local evidence = ''
+          if is_subscribed and notify_mode == 'P' and limit == 'x' then
+            claim, evidence = lease_and_evidence(claim, since - (deadline - claim), meta)
+          end
+          publish(notify_mode, channel, 'grant ' .. id .. ' ' .. fence .. ' ' .. since .. ' ' .. claim .. ' ' .. KEYS[1] .. evidence)
         end
       end
       if granted then

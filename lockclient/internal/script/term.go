@@ -143,3 +143,6 @@ type YoungTermError struct {
 }
 
 func (e *YoungTermError) Error() string { return fmt.Sprint("the lock is paused for ", e.Left) }
+
+// Evidence returns the Message.Evidence of a grant that a single server makes while t lasts. See evidence.lua.
+func (t Term) Evidence() string { return fmt.Sprint(t.ID, " ", t.Evicted, " ", t.Began) }
