@@ -69,6 +69,11 @@
 // With -agents, the command prints the rows local and lan for programs in Go,
 // Python and Node that lock through an agent. That also needs python3 and node.
 //
+// With -busy, it prints how six callers share one lock that is 1 ms away. Each caller
+// has its own client, or its own process in Python and Node, and does nothing under
+// the lock. The libraries are those for Go, both as above and set to poll every
+// millisecond. The ratio is to the one with the highest rate.
+//
 // Figures are medians over the rounds, with the minimum and maximum. The ratio is
 // the median of each round's ratio. Results depend on the machine and its load, so
 // the load average is printed with them.

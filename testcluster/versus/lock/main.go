@@ -41,6 +41,7 @@ type settings struct {
 	rows     []string
 	products []product
 	agents   []string
+	busy     string
 	rounds   int
 	slice    time.Duration
 	idle     time.Duration
@@ -62,6 +63,7 @@ func parse(args []string) (settings, error) {
 	f.StringVar(&ids, "rows", "", "measure only these `ROWS`, comma-separated (see -list)")
 	f.StringVar(&names, "products", "", "measure only these `PRODUCTS`, comma-separated (default all)")
 	f.StringVar(&agents, "agents", "", "instead of the rows, measure Go, Python and Node through these peer `BINARIES`, comma-separated")
+	f.StringVar(&s.busy, "busy", "", "instead of the rows, measure six callers of one lock, directly and through this peer `BINARY`")
 	f.BoolVar(&s.list, "list", false, "list the rows and end")
 	f.IntVar(&s.rounds, "n", 3, "take `N` figures of each row")
 	f.DurationVar(&s.slice, "t", time.Second, "measure each product for `D` a round, where a row takes a while")
@@ -115,6 +117,9 @@ func run(ctx context.Context, args []string) error {
 	}
 	if len(s.agents) > 0 {
 		return compareAgents(ctx, s)
+	}
+	if s.busy != "" {
+		return compareBusy(ctx, s)
 	}
 	t := newTable()
 	err = measure(ctx, s, t)

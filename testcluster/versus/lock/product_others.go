@@ -41,6 +41,14 @@ func openRedsync(addr string, ttl time.Duration) (client, error) {
 	return c, nil
 }
 
+// openFastRedsync opens one that polls every millisecond.
+func openFastRedsync(addr string, ttl time.Duration) (client, error) {
+	c, err := openRedsync(addr, ttl)
+	fast := c.(*redsyncClient)
+	fast.options = append(fast.options, redsync.WithRetryDelay(fastPoll))
+	return fast, err
+}
+
 func (c *redsyncClient) pair(ctx context.Context, key string) error {
 	m := c.rs.NewMutex(key, c.options...)
 	if err := m.LockContext(ctx); err != nil {
@@ -72,11 +80,19 @@ type redislockClient struct {
 	rdb    *redis.Client
 	locker *redislock.Client
 	ttl    time.Duration
+	poll   time.Duration
 }
 
 func openRedislock(addr string, ttl time.Duration) (client, error) {
 	rdb := goRedis(addr)
-	return &redislockClient{rdb, redislock.New(rdb), or(ttl, 15*time.Second)}, nil
+	return &redislockClient{rdb, redislock.New(rdb), or(ttl, 15*time.Second), 100 * time.Millisecond}, nil
+}
+
+// openFastRedislock opens one that polls every millisecond.
+func openFastRedislock(addr string, ttl time.Duration) (client, error) {
+	c, err := openRedislock(addr, ttl)
+	c.(*redislockClient).poll = fastPoll
+	return c, err
 }
 
 func (c *redislockClient) pair(ctx context.Context, key string) error {
@@ -88,7 +104,7 @@ func (c *redislockClient) pair(ctx context.Context, key string) error {
 }
 
 func (c *redislockClient) lock(ctx context.Context, key string) (hold, error) {
-	opt := &redislock.Options{RetryStrategy: redislock.LinearBackoff(100 * time.Millisecond)}
+	opt := &redislock.Options{RetryStrategy: redislock.LinearBackoff(c.poll)}
 	for {
 		l, err := c.locker.Obtain(ctx, key, c.ttl, opt)
 		switch {
