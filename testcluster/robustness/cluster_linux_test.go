@@ -18,6 +18,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/base/retry"
 	"github.com/peerhq/peer/internal/testkit/testenv"
+	"github.com/peerhq/peer/testcluster"
 	"github.com/peerhq/peer/testcluster/redishosts"
 )
 
@@ -127,15 +128,23 @@ func (c *cluster) startAgent(h *host, plan Plan) {
 	h.Write("gossip.key", strings.Repeat("A", 42)+"E=\n")
 	h.Write("peer.yaml", fmt.Sprintf("%sname: %s\njoin: [%s]\nencrypt_file: %s\ndata_dir: %s\nhttp: {socket: %s}\n",
 		settings, h.Name, strings.Join(seeds, ", "), h.Path("gossip.key"), h.Path("state"), h.Path("peer.sock")))
-	h.supervise(unit{name: "agent", args: []string{testenv.Binary(c.t), "agent"}}, every(time.Second))
+	h.supervise(unit{name: "agent", args: []string{c.binaryOf(h), "agent"}}, every(time.Second))
 	testenv.Eventually(c.t, "the agent on "+h.Name+" responds", func() bool { return h.Peer("members").Run() == nil })
+}
+
+// binaryOf returns the peer of h, which is the last release if PEER_TEST_OLD_HOSTS lists h.
+func (c *cluster) binaryOf(h *host) string {
+	if slices.Contains(strings.Split(os.Getenv("PEER_TEST_OLD_HOSTS"), ","), h.Name) {
+		return testcluster.LastRelease().Binary(c.t)
+	}
+	return testenv.Binary(c.t)
 }
 
 func (c *cluster) startWork(h *host, witness string, plan Plan, r *rand.Rand) {
 	viaAgent := "PEER_HTTP_ADDR=unix://" + h.Path("peer.sock") // a command that is given an agent takes its lock there
 	command := func(name, peerArgs, witnessArgs string) unit {
 		u := unit{name: name, args: slices.Concat(
-			[]string{testenv.Binary(c.t)}, strings.Fields(peerArgs), []string{"--", witness, c.dir, h.Name}, strings.Fields(witnessArgs))}
+			[]string{c.binaryOf(h)}, strings.Fields(peerArgs), []string{"--", witness, c.dir, h.Name}, strings.Fields(witnessArgs))}
 		u.env = []string{fmt.Sprint("WITNESS_OBEDIENT=", plan.Obedient)}
 		if r.IntN(2) == 0 || plan.AgentOnly || name == Private {
 			u.env = append(u.env, viaAgent)
@@ -181,7 +190,7 @@ func (c *cluster) startScheduledJobs(h *host, witness string, plan Plan, r *rand
 		u := unit{name: job.Name, env: []string{fmt.Sprint("WITNESS_OBEDIENT=", plan.Obedient), fmt.Sprint("WITNESS_FAILS=", job.Attempts > 1)}}
 		// The host's name is among the arguments, as it often is in a real job.
 		u.args = []string{
-			testenv.Binary(c.t), "job", "--expect=* * * * *", fmt.Sprint("--ttl=", TTL), "--connect-wait=4s", fmt.Sprint("--attempts=", job.Attempts),
+			c.binaryOf(h), "job", "--expect=* * * * *", fmt.Sprint("--ttl=", TTL), "--connect-wait=4s", fmt.Sprint("--attempts=", job.Attempts),
 			job.Name, "--", witness, c.dir, h.Name, ScheduledTime.String(), "1",
 		}
 		if r.IntN(2) == 0 || plan.AgentOnly {
