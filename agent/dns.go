@@ -175,10 +175,10 @@ func (src dnsSource) Ready() error { return src.requireJoined() }
 // Version implements dns.Source.
 func (src dnsSource) Version() uint64 { return src.catalog.State().Version }
 
-// Service implements dns.Source. kind is the record type of the query, such as "A".
-func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
-	service := src.catalog.State().FindFold(name)
-	tagged := dnsTagFilter(tag)
+// Service implements dns.Source.
+func (src dnsSource) Service(q dns.ServiceQuery) ([]dns.Target, bool) {
+	service := src.catalog.State().FindFold(q.Name)
+	tagged := dnsTagFilter(q.Tag)
 	if service == nil || !slices.ContainsFunc(service.Endpoints, tagged) {
 		return nil, false
 	}
@@ -186,7 +186,7 @@ func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 	if roundRobin == nil {
 		return nil, false
 	}
-	key := "dns " + kind + " " + tag
+	key := fmt.Sprintf("dns next=%t %s %s", q.Next, q.Kind, q.Tag)
 	roundRobin = roundRobin.Where(key, tagged)
 	out := make([]dns.Target, 0, len(service.Endpoints))
 	havePreferred := false
@@ -206,7 +206,7 @@ func (src dnsSource) Service(name, tag, kind string) ([]dns.Target, bool) {
 			}
 		}
 	}
-	for range src.randomizer.ExtraSteps(service.Name+"\n"+key, kind, out) {
+	for range src.randomizer.ExtraSteps(service.Name+"\n"+key, q.Kind, out) {
 		_, _ = roundRobin.Next()
 	}
 	return out, true

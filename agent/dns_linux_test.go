@@ -146,6 +146,7 @@ func checkResolution(t *testing.T, a *agent.Agent) {
 	for name, want := range map[string]string{
 		"web.service.peer": "10.1.0.1", "WEB.service.peer.peer": "10.1.0.1", "v1.2.web.service.peer": "10.1.0.1", "shop.service.peer": "10.1.0.1",
 		"a.rack1.node.peer": "127.0.0.1", "six.service.peer": "fd00::6", "files.example.net": "192.0.2.9",
+		"web.next.peer": "10.1.0.1", "v1.2.web.next.peer": "10.1.0.1", "six.next.peer": "fd00::6",
 	} {
 		if got := getent("hosts", name); !slices.Contains(got, want) {
 			t.Errorf("getent hosts %s = %q, want the address %s", name, got, want)
@@ -169,12 +170,12 @@ func checkResolution(t *testing.T, a *agent.Agent) {
 	}
 }
 
-// countFirstAddresses resolves many.service.peer n times, and counts the distinct first addresses.
-func countFirstAddresses(n int) int {
+// countFirstAddresses resolves name n times, and counts the distinct first addresses.
+func countFirstAddresses(name string, n int) int {
 	seen := map[string]bool{}
-	words := getent("ahosts", slices.Repeat([]string{"many.service.peer"}, n)...)
+	words := getent("ahosts", slices.Repeat([]string{name}, n)...)
 	for i, word := range words {
-		if word == "many.service.peer" { // in the first line: ADDRESS STREAM NAME
+		if word == name { // in the first line: ADDRESS STREAM NAME
 			seen[words[i-2]] = true
 		}
 	}
@@ -203,8 +204,13 @@ func TestDNSNamesResolveThroughGlibc(t *testing.T) {
 	}
 	// If each lookup advanced the rotation by an even number, at most 20 addresses could come
 	// first.
-	if n := countFirstAddresses(300); n <= 20 {
+	if n := countFirstAddresses("many.service.peer", 300); n <= 20 {
 		t.Errorf("%d of 40 instances were ever the first address of a lookup, want more than 20", n)
+	}
+	// glibc sorts the addresses of its own subnet, but cannot reorder an answer that has only one.
+	mustRun(t, "ip", "addr", "add", "10.2.0.1/24", "dev", "lo")
+	if n := countFirstAddresses("many.next.peer", 40); n != 40 {
+		t.Errorf("40 lookups of many.next.peer from the instances' subnet gave %d addresses, want all 40", n)
 	}
 }
 
@@ -221,7 +227,7 @@ func TestDNSNamesResolveThroughDnsmasq(t *testing.T) {
 	// With a limit of one record, glibc cannot reorder addresses in its own subnet, and no response
 	// is truncated.
 	mustRun(t, "ip", "addr", "add", "10.2.0.1/24", "dev", "lo")
-	if n := countFirstAddresses(80); n != 40 {
+	if n := countFirstAddresses("many.service.peer", 80); n != 40 {
 		t.Errorf("%d of 40 instances were ever the first address of a lookup, want all 40", n)
 	}
 	m, _, err := (&mdns.Client{Timeout: 20 * time.Second}).Exchange(new(mdns.Msg).SetQuestion("many.service.peer.", mdns.TypeA), "127.0.0.1:53")

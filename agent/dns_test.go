@@ -165,7 +165,12 @@ func TestDNSPrefersOlderMemberIfNamesDifferOnlyInCase(t *testing.T) {
 // queryAddresses queries a's DNS server for a service, and returns the answer records.
 func queryAddresses(t *testing.T, a *agent.Agent, service string, qtype uint16) []mdns.RR {
 	t.Helper()
-	m, _, err := (&mdns.Client{Timeout: 20 * time.Second}).Exchange(new(mdns.Msg).SetQuestion(service+".service.peer.", qtype), a.DNSAddr())
+	return queryName(t, a, service+".service.peer.", qtype)
+}
+
+func queryName(t *testing.T, a *agent.Agent, name string, qtype uint16) []mdns.RR {
+	t.Helper()
+	m, _, err := (&mdns.Client{Timeout: 20 * time.Second}).Exchange(new(mdns.Msg).SetQuestion(name, qtype), a.DNSAddr())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -205,6 +210,45 @@ func TestDNSRotatesAddressesIndependentlyOfAPIRoundRobin(t *testing.T) {
 	}
 	if turns["w1"] != 20 {
 		t.Errorf("instances selected by 40 Next calls between DNS queries = %v, want each 20 times", turns)
+	}
+}
+
+// A program resolves web.next.peer for each connection, with an A and an AAAA query. Meanwhile a
+// proxy polls web.service.peer, and a script calls `peer next`. None takes turns from another.
+func TestDNSNextNameSelectsEachInstanceOncePerRound(t *testing.T) {
+	t.Parallel()
+	const instances, rounds = 4, 10
+	a := start(t, func(c *agent.Config) {
+		c.DNS.Addr = "127.0.0.1:0"
+		for i := range instances {
+			c.Services = append(c.Services, agent.ServiceConfig{Name: "web", ID: fmt.Sprint("w", i), Addr: fmt.Sprint("10.0.0.", 1+i), Port: 80})
+		}
+	})
+	listsAll := func() bool { return len(queryAddresses(t, a, "web", mdns.TypeA)) == instances }
+	testenv.Eventually(t, "DNS returns all instances", listsAll)
+	c := client(t, a)
+	for round := range rounds {
+		resolved := map[string]bool{}
+		selected := map[string]bool{}
+		for range instances {
+			answer := queryName(t, a, "web.next.peer.", mdns.TypeA)
+			if len(answer) != 1 {
+				t.Fatalf("A web.next.peer = %v, want 1 record", answer)
+			}
+			resolved[answer[0].(*mdns.A).A.String()] = true
+			queryName(t, a, "web.next.peer.", mdns.TypeAAAA)
+			if !listsAll() {
+				t.Fatalf("web.service.peer does not have all %d addresses", instances)
+			}
+			next, err := c.Next(t.Context(), api.NextQuery{Service: "web"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			selected[next.Peers[0].ID] = true
+		}
+		if len(resolved) != instances || len(selected) != instances {
+			t.Fatalf("round %d: web.next.peer gave %v and Next gave %v, want all %d instances from each", round, resolved, selected, instances)
+		}
 	}
 }
 

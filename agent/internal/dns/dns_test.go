@@ -32,7 +32,8 @@ func (w *fakeSource) Ready() error { return nil }
 
 func (w *fakeSource) Version() uint64 { return w.version.Load() }
 
-func (w *fakeSource) Service(name, tag, _ string) ([]dns.Target, bool) {
+func (w *fakeSource) Service(q dns.ServiceQuery) ([]dns.Target, bool) {
+	name, tag := q.Name, q.Tag
 	a := dns.Target{Node: "a", NodeIP: netip.MustParseAddr("10.0.0.1"), Port: 80, Weight: 1}
 	b := dns.Target{Node: "b", NodeIP: netip.MustParseAddr("10.0.0.2"), Port: 81, Weight: 3}
 	switch {
@@ -63,6 +64,8 @@ func (w *fakeSource) Service(name, tag, _ string) ([]dns.Target, bool) {
 		return []dns.Target{{Node: "c", NodeIP: netip.MustParseAddr("fd00::3"), Port: 80}}, true
 	case name == "far":
 		return []dns.Target{{Node: "a", NodeIP: a.NodeIP, Addr: "10.9.9.9", Port: 80}, {Node: "b", NodeIP: b.NodeIP, Addr: "db.example.net", Port: 5432}}, true
+	case name == "mixed":
+		return []dns.Target{{Node: "a", Addr: "db.example.net", Port: 80}, {Node: "c", NodeIP: netip.MustParseAddr("fd00::3"), Port: 80}, a, b}, true
 	case name == "named":
 		return []dns.Target{{Node: "a", NodeIP: a.NodeIP, Addr: "db.example.net", Port: 5432}, {Node: "b", NodeIP: b.NodeIP, Addr: "db2.example.net", Port: 5432}}, true
 	case name == "ten", name == "large", name == "huge":
@@ -264,7 +267,26 @@ func TestQueriesReturnExpectedRecords(t *testing.T) {
 			"twice.service.peer SRV":    "NOERROR a.node.peer.:80*256 a.node.peer.:81*256 | 10.0.0.1",
 			"twice.service.peer A":      "NOERROR 10.0.0.1",
 
+			// Names that answer with one instance.
+			"sip.next.peer A":            "NOERROR 10.0.0.1",
+			"sip.next.peer AAAA":         "NOERROR | SOA",
+			"sip.next.peer SRV":          "NOERROR a.node.peer.:80*256 | 10.0.0.1",
+			"sip.next.peer ANY":          "NOERROR 10.0.0.1 a.node.peer.:80*256 | 10.0.0.1",
+			"SIP.Next.dc1.peer A":        "NOERROR 10.0.0.1",
+			"v1.2.web.next.peer A":       "NOERROR 10.0.0.2",
+			"mixed.next.peer A":          "NOERROR 10.0.0.1",
+			"mixed.next.peer AAAA":       "NOERROR fd00::3",
+			"mixed.next.peer HTTPS":      "NOERROR | SOA",
+			"named.next.peer A":          "NOERROR CNAME db.example.net.",
+			"down.next.peer A":           "NOERROR | SOA",
+			"nobody.next.peer A":         "NXDOMAIN | SOA",
+			"beta.web.next.peer A":       "NXDOMAIN | SOA",
+			"_web._canary.next.peer SRV": "NXDOMAIN | SOA",
+
 			// Empty non-terminals.
+			"next.peer A":                "NOERROR | SOA",
+			"2.web.next.peer A":          "NOERROR | SOA",
+			"_tcp.next.peer A":           "NXDOMAIN | SOA",
 			"_tcp.service.peer A":        "NOERROR | SOA",
 			"_udp.peer A":                "NOERROR | SOA",
 			"_canary.service.dc1.peer A": "NOERROR | SOA",

@@ -19,8 +19,8 @@ type sourceWithExtraMember struct {
 	node, addr string
 }
 
-func (j sourceWithExtraMember) Service(name, tag, kind string) ([]dns.Target, bool) {
-	live, _ := j.fakeSource.Service(name, tag, kind)
+func (j sourceWithExtraMember) Service(q dns.ServiceQuery) ([]dns.Target, bool) {
+	live, _ := j.fakeSource.Service(q)
 	return append(live, dns.Target{Node: j.node, NodeIP: netip.MustParseAddr("10.0.0.7"), Addr: j.addr, Port: 80}), true
 }
 

@@ -35,16 +35,20 @@ func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r r
 		recordType = dns.TypeToString[q.Qtype]
 	}
 	for _, s := range selectors {
-		live, known := z.Service(s.service, s.tag, recordType)
+		live, known := z.Service(ServiceQuery{Name: s.service, Tag: s.tag, Kind: recordType, Next: s.next})
 		if !known {
 			continue
 		}
 		// Drop host names that cannot be encoded in a record: any member may announce one.
 		live = slices.DeleteFunc(live, func(t Target) bool { return t.Addr != "" && !encodable(t.Addr) })
-		if asksFor(q.Qtype, dns.TypeSRV) {
-			r = z.srvRecords(q.Name, live)
+		listed := live
+		if s.next {
+			listed = firstOfKind(live, recordType)
 		}
-		r.answer = append(z.addressRecords(q, live), r.answer...)
+		if asksFor(q.Qtype, dns.TypeSRV) {
+			r = z.srvRecords(q.Name, listed)
+		}
+		r.answer = append(z.addressRecords(q, listed), r.answer...)
 		// If all instances have host names, answer with a CNAME to the first: a name can have only
 		// one CNAME, and none beside an address of any family. An RFC 2782 name (_SERVICE._TAG)
 		// never gets a CNAME, because the Unbound resolver asks for A first and would then look for
@@ -56,6 +60,16 @@ func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r r
 		return r, true
 	}
 	return r, false
+}
+
+// firstOfKind returns a list of the first instance that can answer a query of that kind, or nil.
+func firstOfKind(live []Target, kind string) []Target {
+	for _, t := range live {
+		if t.matchesKind(kind) {
+			return []Target{t}
+		}
+	}
+	return nil
 }
 
 // addressRecords returns the A and AAAA records that q asks for, one for each distinct address

@@ -3,7 +3,8 @@
 //
 //	NAME.node.peer           A, AAAA        a member
 //	[TAG.]web.service.peer   A, AAAA, SRV   the instances of web, or those with the tag
-//	_web._TAG[.service].peer A, AAAA, SRV   the same, as in RFC 2782; _tcp matches any tag
+//	[TAG.]web.next.peer      A, AAAA, SRV   one of those instances, by round robin
+//	_web._TAG[.service].peer A, AAAA, SRV   the instances, as in RFC 2782; _tcp matches any tag
 //	HEX.addr.peer            A, AAAA        an SRV target whose address is not a member's
 //
 // The manual's page "dns" specifies the answers. The server does not recurse: it refuses names
@@ -52,6 +53,14 @@ func (t Target) ServiceIP() netip.Addr {
 	return ip.Unmap()
 }
 
+// A ServiceQuery asks for the instances of a service.
+type ServiceQuery struct {
+	Name string
+	Tag  string // if it is not empty, only instances with this tag match
+	Kind string // the record type: "A", "AAAA", "SRV", or "" for any other
+	Next bool   // the name is below next.DOMAIN, so the answer has only one instance
+}
+
 // Source provides the members and services. Its methods are called concurrently.
 type Source interface {
 	// Ready returns an error as long as the Source does not know the cluster yet. Until then
@@ -59,12 +68,11 @@ type Source interface {
 	Ready() error
 	// Version returns a number that changes whenever a member or an instance does.
 	Version() uint64
-	// Service returns the healthy instances of the named service, in the order in which clients
-	// should try them. If tag is not empty, it returns only instances with that tag. known
-	// reports whether the service exists at all. The order must rotate separately for each tag
-	// and each kind, which is the record type ("A", "AAAA", "SRV", or "" for any other), because a
-	// resolver asks for several kinds at once.
-	Service(name, tag, kind string) (live []Target, known bool)
+	// Service returns all healthy instances that match q, in the order in which clients should
+	// try them. known reports whether the service exists at all. The order must rotate separately
+	// for each distinct q: a resolver asks for several kinds at once, and a proxy that polls for
+	// all instances must not take turns from the callers of one.
+	Service(q ServiceQuery) (live []Target, known bool)
 	// ServiceTags yields (service, tag) pairs: each service once with an empty tag, and once with each
 	// tag of its instances.
 	ServiceTags() iter.Seq2[string, string]

@@ -68,6 +68,12 @@ func (z *zone) lookupLeaf(q dns.Question, rel string) (r records, exists bool) {
 		}
 	case lastLabel == "service":
 		return z.serviceRecords(q, append(parseRFC2782Name(head), parseTaggedName(head)...))
+	case lastLabel == "next":
+		selectors := parseTaggedName(head)
+		for i := range selectors {
+			selectors[i].next = true
+		}
+		return z.serviceRecords(q, selectors)
 	case strings.HasPrefix(lastLabel, "_"): // _web._tcp, without the label "service"
 		return z.serviceRecords(q, parseRFC2782Name(rel))
 	}
@@ -79,6 +85,7 @@ func (z *zone) lookupLeaf(q dns.Question, rel string) (r records, exists bool) {
 type instanceSelector struct {
 	service, tag string
 	rfc2782      bool // the query used the RFC 2782 form _SERVICE._TAG
+	next         bool // the query asks for one instance, by round robin
 }
 
 // parseRFC2782Name returns the possible meanings of _SERVICE._TAG, in order of preference. The
@@ -90,11 +97,11 @@ func parseRFC2782Name(name string) []instanceSelector {
 	case !ok || !prefixed || service == "" || tag == "":
 		return nil
 	case tag == "tcp":
-		return []instanceSelector{{service, "", true}}
+		return []instanceSelector{{service: service, rfc2782: true}}
 	case tag == "udp":
-		return []instanceSelector{{service, tag, true}, {service, "", true}}
+		return []instanceSelector{{service: service, tag: tag, rfc2782: true}, {service: service, rfc2782: true}}
 	}
-	return []instanceSelector{{service, tag, true}}
+	return []instanceSelector{{service: service, tag: tag, rfc2782: true}}
 }
 
 // parseTaggedName returns the possible meanings of [TAG.]SERVICE, shortest service name first.
@@ -115,23 +122,37 @@ func parseTaggedName(name string) (out []instanceSelector) {
 func (z *zone) isNonTerminal(rel string) bool {
 	head, lastLabel := cutLastLabel(rel)
 	switch {
-	case head == "" && slices.Contains([]string{"node", "service", "addr"}, lastLabel):
+	case head == "" && slices.Contains([]string{"node", "service", "next", "addr"}, lastLabel):
 		return true
 	case lastLabel == "node":
 		return slices.ContainsFunc(z.Nodes(), func(node string) bool { return isAtOrBelow(node, head) })
 	case lastLabel == "service":
+		return z.hasRFC2782NameBelow(head) || z.hasTaggedNameBelow(head)
+	case lastLabel == "next":
+		return z.hasTaggedNameBelow(head)
 	case strings.HasPrefix(lastLabel, "_"):
-		head = rel
-	default:
-		return false
+		return z.hasRFC2782NameBelow(rel)
 	}
-	if head == "_tcp" || head == "_udp" {
+	return false
+}
+
+// hasRFC2782NameBelow reports whether some name _SERVICE._TAG is below parent.
+func (z *zone) hasRFC2782NameBelow(parent string) bool {
+	if parent == "_tcp" || parent == "_udp" {
 		return true
 	}
+	for _, tag := range z.ServiceTags() {
+		if tag != "" && isAtOrBelow("_"+tag, parent) {
+			return true
+		}
+	}
+	return false
+}
+
+// hasTaggedNameBelow reports whether some name [TAG.]SERVICE is at or below parent.
+func (z *zone) hasTaggedNameBelow(parent string) bool {
 	for service, tag := range z.ServiceTags() {
-		inRFC2782Name := tag != "" && isAtOrBelow("_"+tag, head)
-		inTaggedName := lastLabel == "service" && isAtOrBelow(tag+"."+service, head)
-		if inRFC2782Name || inTaggedName {
+		if isAtOrBelow(tag+"."+service, parent) {
 			return true
 		}
 	}
