@@ -143,7 +143,11 @@ func (s *Selector[T]) reason(r *ring[T], i int, now time.Duration) string {
 	switch r.tier(i) {
 	case Cooling:
 		failed := "a failed request"
-		if n := state.stats.consecutiveFailures.Load(); n > 1 {
+		n := state.stats.consecutiveFailures.Load()
+		if s.policy == ByKey {
+			n = state.failureStreak()
+		}
+		if n > 1 {
 			failed = fmt.Sprintf("%d failed requests in a row", n)
 		}
 		return fmt.Sprintf("cooling down for %v after %s", (state.coolUntil - now).Round(time.Millisecond), failed)

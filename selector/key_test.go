@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/peerhq/peer/selector"
 )
@@ -353,4 +354,59 @@ func TestKeyStaysWithABusyPeerByDefault(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The owner of a key fails some requests of one client. The key moves only after three failures in a
+// row, whether ByKey is the selector's own policy or a derived one. Other peers' keys never move.
+func TestKeyMovesOnlyAfterThreeFailuresInARow(t *testing.T) {
+	for _, tc := range []struct {
+		name, script string
+		moves        bool
+	}{
+		{"one failure", "b-", false},
+		{"two failures", "b- 1s b-", false},
+		{"two failures at once", "2*b-", false},
+		{"three failures at once", "b- b- b-", true},
+		{"a success ends a streak within a cool-down", "2*b- b+ 11s 2*b-", false},
+		{"a success ends the streak", "b- 1s b- b+ 11s b-", false},
+		{"three failures", "b- 1s b- 2s b-", true},
+		{"three failures after a success", "b+ 1s 3*b-", true},
+		{"the cool-down has ended", "b- 1s b- 2s b- 4s", false},
+		{"a success ends the cool-down", "b- 1s b- 2s b- b+", false},
+	} {
+		for _, policy := range []selector.Policy{selector.ByKey, selector.RoundRobin} {
+			t.Run(tc.name+"/"+policy.String(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					s := selector.New(selector.Config[string]{ID: itself, Policy: policy})
+					s.Set([]string{"a", "b", "c", "d"})
+					byKey := s.With(selector.ByKey)
+					owners := map[string]string{}
+					for _, key := range names("key", 100) {
+						owners[key], _ = byKey.NextFor(key)
+					}
+					for step := range strings.FieldsSeq("1h " + tc.script) {
+						play(t, s, step)
+						byKey.Len() // builds its rotation, which the next step must then invalidate
+					}
+					for key, owner := range owners {
+						got, err := byKey.NextFor(key)
+						wantMoved := tc.moves && owner == "b"
+						if moved := got != owner; err != nil || moved != wantMoved {
+							t.Fatalf("NextFor(%q) = %q, %v after %q, and was %q; want moved = %t", key, got, err, tc.script, owner, wantMoved)
+						}
+					}
+				})
+			})
+		}
+	}
+}
+
+// One failure moves no key, but round robin over the same peers avoids the peer as before.
+func TestCooldownThatMovesNoKeyStillAppliesToOtherPolicies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := selector.New(selector.Config[string]{ID: itself, Policy: selector.ByKey})
+		s.Set([]string{"a", "b", "c"})
+		s.Report("b", errRefused, 0)
+		expect(t, "round robin after a failure", pickedPeers(t, s.With(selector.RoundRobin), 10, itself), "a", "c")
+	})
 }

@@ -57,20 +57,22 @@ type peerState[T any] struct {
 	serial uint32 // a small integer ID, unique among the current peers; reused after removal
 
 	// The rest is guarded by peerSet.mu.
-	peer       T
-	rank       uint64 // sort key: a hash of id and the client's seed
-	weight     int
-	standby    bool // picked only as a last resort
-	rtt        time.Duration
-	zone       string
-	lastSet    uint64 // peerSet.setCalls at the last Set that included the peer
-	removed    bool
-	joinedAt   time.Duration // peerSet.now when the peer was added; negative if slow start does not apply
-	coolUntil  time.Duration // end of the cool-down, by peerSet.now
-	cooldowns  int           // number of cool-downs since the last success
-	rootPlace  *place[T]     // the peer's entry in the root selector's ring
-	buildPlace *place[T]     // the peer's entry in the ring being built
-	build      uint64        // value of peerSet.builds for which buildPlace is valid
+	peer      T
+	rank      uint64 // sort key: a hash of id and the client's seed
+	weight    int
+	standby   bool // picked only as a last resort
+	rtt       time.Duration
+	zone      string
+	lastSet   uint64 // peerSet.setCalls at the last Set that included the peer
+	removed   bool
+	joinedAt  time.Duration // peerSet.now when the peer was added; negative if slow start does not apply
+	coolUntil time.Duration // end of the cool-down, by peerSet.now
+	cooldowns int           // number of cool-downs since the last success
+	// cooldownFailures counts the failure that started the latest cool-down, and those during it.
+	cooldownFailures int64
+	rootPlace        *place[T] // the peer's entry in the root selector's ring
+	buildPlace       *place[T] // the peer's entry in the ring being built
+	build            uint64    // value of peerSet.builds for which buildPlace is valid
 }
 
 // newPeerSet returns an empty peerSet.

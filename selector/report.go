@@ -21,9 +21,12 @@ import (
 // because the others could not take over its work.
 //
 // A cooling peer is picked only if no live peer is left. It is live again after
-// [Config].Cooldown, or after a successful request. Failures reported meanwhile have no
-// effect. At most [Config].MaxCooling of all peers cool down at a time. That limit
+// [Config].Cooldown, or after a successful request. Failures reported meanwhile do not
+// extend it. At most [Config].MaxCooling of all peers cool down at a time. That limit
 // is lifted while some peer has recent successes and a low error rate.
+//
+// Under [ByKey], a cool-down moves the peer's keys only after three failures in a row: either
+// three during this cool-down, including the one that started it, or three outside any cool-down.
 func (s *Selector[T]) Report(peer T, err error, latency time.Duration) {
 	ps := s.roster // the peerSet that s shares with related selectors
 	id := ps.cfg.ID(peer)
@@ -94,7 +97,15 @@ func (ps *peerSet[T]) report(state *peerState[T], err error, latency time.Durati
 func (ps *peerSet[T]) recordFailure(state *peerState[T], now time.Duration) {
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	if ps.byID[state.id] != state || state.coolUntil > now {
+	if ps.byID[state.id] != state {
+		return
+	}
+	if state.coolUntil > now {
+		state.cooldownFailures++
+		if state.cooldownFailures == streakMinFailures { // the peer's keys now move
+			ps.version.Add(1)
+			ps.root.rebuild()
+		}
 		return
 	}
 	n := state.stats.consecutiveFailures.Add(1)
@@ -111,6 +122,7 @@ func (ps *peerSet[T]) recordFailure(state *peerState[T], now time.Duration) {
 	doublings := min(state.cooldowns, 5)
 	state.coolUntil = now + ps.cfg.Cooldown<<doublings
 	state.cooldowns++
+	state.cooldownFailures = 1
 	ps.cooling = append(ps.cooling, state)
 	// Take the peer out of the rotation: at once in the selector that New returned (the root), and
 	// in derived selectors when they see the new version.

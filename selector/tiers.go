@@ -42,7 +42,7 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*place[T]) {
 		switch {
 		case isSelf || state.standby:
 			tiers[LastResort] = append(tiers[LastResort], p)
-		case state.coolUntil > now:
+		case state.coolUntil > now && b.honorsCooldown(state):
 			tiers[Cooling] = append(tiers[Cooling], p)
 			next.expireBy(state.coolUntil)
 		default:
@@ -89,6 +89,19 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*place[T]) {
 		fallback = append(fallback, tiers[t]...)
 	}
 	return pool, fallback
+}
+
+// honorsCooldown reports whether the peer's cool-down takes it out of this selector's rotation.
+// Under ByKey that gives the peer's keys a second owner, because other clients have not seen the
+// failures. So it takes a streak there, even if the peer has had no recent success.
+func (b *builder[T]) honorsCooldown(state *peerState[T]) bool {
+	return b.policy != ByKey || state.failureStreak() >= streakMinFailures
+}
+
+// failureStreak returns the failures in a row behind the peer's cool-down. consecutiveFailures alone
+// counts a whole cool-down as one, so a busy client would stay with a broken peer for two of them.
+func (state *peerState[T]) failureStreak() int64 {
+	return max(state.stats.consecutiveFailures.Load(), state.cooldownFailures)
 }
 
 // expireBy records that r must be rebuilt no later than t.

@@ -64,7 +64,7 @@ func TestEachCooldownEndsIndependently(t *testing.T) {
 }
 
 func TestFailureStartsDoublingCooldown(t *testing.T) {
-	for _, policy := range []selector.Policy{selector.RoundRobin, selector.Weighted, selector.LeastLoaded, selector.Random, selector.ByKey, selector.Nearest} {
+	for _, policy := range []selector.Policy{selector.RoundRobin, selector.Weighted, selector.LeastLoaded, selector.Random, selector.Nearest} {
 		t.Run(policy.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := selector.New(selector.Config[string]{ID: itself, Seed: "me", Policy: policy})
