@@ -10,6 +10,11 @@ import (
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
+// maxClockSkew is the largest clock difference that is not reported. Clocks synchronised by
+// NTP differ by milliseconds; a larger difference puts the logs of several hosts in the
+// wrong order.
+const maxClockSkew = time.Second
+
 // A clockOffset describes how this host's clock compares with the other members' clocks.
 type clockOffset struct {
 	// ahead is how far this host's clock is ahead of the median of all clocks.

@@ -2,36 +2,25 @@ package doctor
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/base/warning"
-	"github.com/peerhq/peer/lockclient"
 )
 
-// A markRange holds the marks that this agent read from Redis before and after it probed other
-// members. A mark is the fencing token of a test lock (see lockclient.Client.Mark). A member
-// that shares this agent's locks reports a mark within the range, however its Redis URL is
-// spelt.
-type markRange struct{ first, last uint64 }
-
-// probeMembers tests the connections to members and fetches their reports. It writes a new mark to
-// Redis before the probes, and reads the latest mark after them.
-func (dr *Doctor) probeMembers(ctx context.Context, members []cluster.Member) ([]cluster.Reach, markRange) {
-	first := dr.redisMark(ctx, (*lockclient.Client).Mark)
-	results := dr.cfg.Cluster.Reach(ctx, members)
-	return results, markRange{first, dr.redisMark(ctx, (*lockclient.Client).Marked)}
-}
-
-// excludes reports whether the mark in remote lies outside m, which proves that the member who sent
-// remote stores its locks elsewhere. It returns false if a mark is missing, or Redis has lost data
-// meanwhile.
-func (m markRange) excludes(remote memberReport) bool {
-	known := m.first != 0 && m.last >= m.first && remote.RedisMark != 0
-	outside := remote.RedisMark < m.first || remote.RedisMark > m.last
-	return known && outside
+// compareRedis adds a finding for each member that stores its locks in a different Redis server,
+// database or key prefix than this agent, or has other rules for them.
+func (dr *Doctor) compareRedis(d *diagnosis, results []cluster.Reach, marks markRange) {
+	for _, r := range results {
+		if remote, _ := parseReport(r); marks.excludes(remote) {
+			w := splitWarning("it", remote, dr.cfg.Name, dr.lockPlace())
+			d.addFinding(r.Member.Name, w.Code, w.Text, w.Fix)
+		}
+		if w, differs := dr.compareSettings("it", r); differs {
+			d.addFinding(r.Member.Name, w.Code, w.Text, w.Fix)
+		}
+	}
 }
 
 // A lockPlace is where a member stores its locks.

@@ -1,0 +1,62 @@
+package doctor
+
+import (
+	"context"
+	"time"
+
+	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/lockclient"
+)
+
+// markTimeout bounds each Redis call that writes or reads a mark. A mark is the fencing token
+// of a test lock; members compare marks to verify that they use the same Redis. The timeout is
+// short because another member waits only five seconds for this agent's report.
+const markTimeout = time.Second
+
+// A markRange holds the marks that this agent read from Redis before and after it probed other
+// members. A mark is the fencing token of a test lock (see lockclient.Client.Mark). A member
+// that shares this agent's locks reports a mark within the range, however its Redis URL is
+// spelt.
+type markRange struct{ first, last uint64 }
+
+// probeMembers tests the connections to members and fetches their reports. It writes a new mark to
+// Redis before the probes, and reads the latest mark after them.
+func (dr *Doctor) probeMembers(ctx context.Context, members []cluster.Member) ([]cluster.Reach, markRange) {
+	first := dr.redisMark(ctx, (*lockclient.Client).Mark)
+	results := dr.cfg.Cluster.Reach(ctx, members)
+	return results, markRange{first, dr.redisMark(ctx, (*lockclient.Client).Marked)}
+}
+
+// excludes reports whether the mark in remote lies outside m, which proves that the member who sent
+// remote stores its locks elsewhere. It returns false if a mark is missing, or Redis has lost data
+// meanwhile.
+func (m markRange) excludes(remote memberReport) bool {
+	known := m.first != 0 && m.last >= m.first && remote.RedisMark != 0
+	outside := remote.RedisMark < m.first || remote.RedisMark > m.last
+	return known && outside
+}
+
+// redisMark calls read, which is Client.Mark (write a new mark) or Client.Marked (read the latest
+// mark), and returns the mark. It returns 0 if Redis is not configured, is down or fails.
+func (dr *Doctor) redisMark(ctx context.Context, read func(*lockclient.Client, context.Context) (uint64, error)) uint64 {
+	if dr.cfg.Locks == nil || !dr.cfg.Locks.Stats().Up {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(ctx, markTimeout)
+	defer cancel()
+	mark, err := read(dr.cfg.Locks, ctx)
+	if err != nil {
+		return 0
+	}
+	return mark
+}
+
+// latestMark is Client.Marked, but writes a mark if there is none. A member that has just written one to the
+// same Redis would have left it there, so the new one shows it that the two differ.
+func latestMark(c *lockclient.Client, ctx context.Context) (uint64, error) {
+	mark, err := c.Marked(ctx)
+	if err != nil || mark != 0 {
+		return mark, err
+	}
+	return c.Mark(ctx)
+}
