@@ -18,14 +18,14 @@ func helpCommand() *cmdline.Command {
 		Name:          "help",
 		Synopsis:      "[COMMAND | TOPIC]",
 		ShortSynopsis: "[COMMAND | TOPIC]",
-		Summary:       "show this list, or help on a command or topic",
+		Summary:       "list the manual's topics, or show help on a command or topic",
 		Description: "Lists all commands and topics, or prints the help on one of them. `peer COMMAND --help` is the same.\n" +
 			"Any other word lists the sections of the manual that mention it, and a warning's code is explained.\n`peer man` writes it all as man pages.",
 		Group: groupSetup,
 		Args:  []cmdline.Arg{{Name: "COMMAND | TOPIC", Optional: true, Complete: completeHelpSubjects}, {Optional: true, Repeats: true, Complete: completeHelpSubjects}},
 		Run: action(func(inv *invocation) error {
 			if len(inv.Args) == 0 {
-				return inv.PrintBody([]byte(overview()))
+				return inv.PrintBody([]byte(overviewWithTopics()))
 			}
 			if page, ok := manual.Page(inv.Args[0]); ok && len(inv.Args) == 1 {
 				_, err := io.WriteString(inv.Stdout, page)
@@ -101,34 +101,6 @@ func helpHint(word string) (kind, hint string) {
 		return "command", didYouMean(command)
 	}
 	return "", ""
-}
-
-// The headings of `peer help`.
-const (
-	groupRun     = "Run it"
-	groupCluster = "Membership, service discovery and load balancing"
-	groupLock    = "Locks and leader election"
-	groupSetup   = "Set up"
-	groupTopics  = "Manual topics"
-)
-
-// overview returns the text of `peer help`.
-func overview() string {
-	var b strings.Builder
-	b.WriteString("peer: cluster membership, service discovery, load balancing, locks and leader election.\n\nusage: peer COMMAND [FLAGS] [ARGUMENTS]\n")
-	groups := map[string][][2]string{}
-	for _, cmd := range App().Commands {
-		groups[cmd.Group] = append(groups[cmd.Group], cmd.ListRow())
-	}
-	for _, name := range manual.Topics {
-		page, _ := manual.Page(name)
-		groups[groupTopics] = append(groups[groupTopics], [2]string{name, manual.Title(page)})
-	}
-	for _, group := range []string{groupRun, groupCluster, groupLock, groupSetup, groupTopics} {
-		fmt.Fprintf(&b, "\n%s\n%s", group, cmdline.Columns(groups[group]))
-	}
-	return b.String() + "\n`peer dev` starts a test cluster on this host.\n" +
-		"Each agent has a status page, by default at http://127.0.0.1:7980/.\nFor details run `peer help COMMAND` or `peer help TOPIC`.\n"
 }
 
 // completeHelpSubjects completes the commands and topics, or the subcommands of a command already typed.

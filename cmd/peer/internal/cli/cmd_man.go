@@ -65,5 +65,5 @@ func writeMan(inv *invocation, dir string) error {
 
 func overviewPage() []byte {
 	return cmdline.ManPage("peer", 1, "cluster membership, service discovery, load balancing, locks and leader election",
-		"# DESCRIPTION\n\n"+cmdline.CodeBlock(overview()))
+		"# DESCRIPTION\n\n"+cmdline.CodeBlock(overviewWithTopics()))
 }
