@@ -8,7 +8,9 @@
 //	}
 //	defer client.Close()
 //
-//	web, err := client.Announce(ctx, "web", api.Registration{Port: 8080})
+//	// Your server listens on port 8080. Without a check, it would stay in rotation if it hung.
+//	check := &api.ServiceCheck{HTTP: "http://127.0.0.1:8080/health", IntervalMS: 5000}
+//	web, err := client.Announce(ctx, "web", api.Registration{Port: 8080, Check: check})
 //	if err != nil {
 //		return err
 //	}

@@ -53,6 +53,7 @@ func TestGoPageProgramsRun(t *testing.T) {
 		// critical.
 		server := h.start(h.env, binary, "server")
 		server.expect(`announced web-\d+`)
+		h.awaitHealth("passing")
 		run("call", "200 OK")
 		h.stopServer(server, "web")
 		h.await("web is removed", func() bool {
