@@ -1,7 +1,7 @@
 // Package cluster tracks which hosts are alive. It joins a host to a cluster through gossip,
 // without central servers, and reports each membership change once and in order.
 //
-//	seeds := []string{"10.0.0.1"}
+//	seeds := []string{"10.0.0.1", "10.0.0.2"} // the same on every host; Name and Bind are its own
 //	c, err := cluster.Start(cluster.Config{
 //		Name: "host-b", Bind: "10.0.0.2:7946", Seeds: seeds, KeyFile: "gossip.key", Logger: hclog.Default(),
 //	})
@@ -11,10 +11,7 @@
 //	defer c.Close()
 //	defer c.Leave(context.Background()) // without this, the others report a crash
 //
-//	// Start succeeds with a wrong key or a dead seed too, and the View then has only this member.
-//	if err := c.Join(ctx, seeds)[0].Err; err != nil {
-//		return err
-//	}
+//	// The peer keeps trying the seeds, and logs why it fails. Until then it is the only member.
 //	peers := selector.New(selector.Config[cluster.Member]{ID: func(m cluster.Member) string { return m.Name }})
 //	for {
 //		view := c.View()

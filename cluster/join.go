@@ -95,7 +95,8 @@ type JoinOutcome struct {
 
 // Join exchanges member tables once with the peers at addrs, in parallel. Addresses have the same
 // forms as Config.Seeds. Join may be called until Leave or Close. Addresses that do not answer
-// are not retried.
+// are not retried, and this peer's own address yields an error. A long-running program should set
+// Config.Seeds instead.
 //
 // When Join returns, the View has the members of each peer that answered. Of their tags and
 // services it has the first 256 KiB; Stats.Joined tells when the rest has arrived.

@@ -2,6 +2,16 @@
 // robin: every peer is picked equally often, and the rotation keeps its position when peers join or
 // leave. Other policies pick by weight, load, latency, distance or key.
 //
+//	peers := selector.New(selector.Config[string]{ID: func(addr string) string { return addr }})
+//	peers.Set([]string{"10.0.0.1:80", "10.0.0.2:80", "10.0.0.3:80"})
+//	for range 6 {
+//		addr, err := peers.Next()
+//		if err != nil {
+//			return err
+//		}
+//		fmt.Println(addr) // each address twice
+//	}
+//
 // A peer can be a value of any type. The package does not discover peers itself, and it imports
 // only the standard library. Call [Selector.Set] whenever the list of live peers changes, and
 // [Selector.Next] for each request. To try other peers when the first does not respond, range over
@@ -47,7 +57,8 @@
 //
 // A client is often the first to notice a failure, so report the result of each request with
 // [Selector.Report] or [Turn.Done]. A failing peer enters a cooldown period, during which it is
-// picked only if no live peer is left.
+// picked only if no live peer is left. Under [ByKey] it takes three failures in a row, so that one
+// failed request does not give a key two owners.
 //
 // Peers are grouped into three tiers: [Live], [Cooling] and [LastResort]. The selector picks from
 // the first tier that is not empty, so it always returns a peer if it has any. If most peers appear

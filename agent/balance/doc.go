@@ -3,14 +3,24 @@
 // "peer") takes only nanoseconds:
 //
 //	web, err := balance.Start(balance.Config{Service: "web"})
-//	...
+//	if err != nil {
+//		return err
+//	}
 //	defer web.Close()
-//	peer, err := web.NextWait(ctx) // peer.HostPort() is where to connect
+//	peer, err := web.NextWait(ctx)
+//	if err != nil {
+//		return err
+//	}
+//	fmt.Println("connect to", peer.HostPort())
 //
 // For HTTP, use a [Transport], which also retries failed requests on other peers:
 //
 //	client := http.Client{Transport: balance.NewTransport(web)}
 //	resp, err := client.Get("http://web/")
+//	if err != nil {
+//		return err
+//	}
+//	defer resp.Body.Close()
 //
 // The package needs no gossip or Redis library. For gRPC, see package
 // grpcresolver.

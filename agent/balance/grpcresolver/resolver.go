@@ -6,7 +6,11 @@
 //	conn, err := grpc.NewClient("peer:///web",
 //		grpc.WithDefaultServiceConfig(`{"loadBalancingConfig":[{"round_robin":{}}]}`),
 //		grpc.WithContextDialer(grpcresolver.Dial),
-//		grpc.WithTransportCredentials(…))
+//		grpc.WithTransportCredentials(insecure.NewCredentials())) // or your TLS credentials
+//	if err != nil {
+//		return err
+//	}
+//	defer conn.Close()
 //
 // Specify a load balancing policy as shown here, because gRPC's default, pick_first, sends all RPCs
 // to one instance. Instances whose health check reports a warning are used only if no others are
