@@ -55,7 +55,8 @@ Both services respond to HTTP requests. Drain or stop a member, and watch the wo
 the status page, with ` + "`peer shards`" + ` or with ` + "`peer history`" + `.`,
 		Examples: `
 			peer dev
-			# and in another terminal
+			# and in another terminal; the first command needs a clone of peer
+			go run ./cmd/peer/examples/dispatcher
 			peer members
 			peer next
 			peer shards
@@ -193,8 +194,13 @@ func nextPort(addr string) string {
 func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	addr := dev.Agents[0].HTTPAddr()
 	addrFlag := ""
-	if settings, err := inv.locator.LockSettings(); err != nil || settings.Redis.URL != "" || !isDefaultAgent(inv, addr) {
+	example := "go run ./cmd/peer/examples/dispatcher"
+	isDefault := isDefaultAgent(inv, addr)
+	if settings, err := inv.locator.LockSettings(); err != nil || settings.Redis.URL != "" || !isDefault {
 		addrFlag = " " + hint.Line("--addr %v", addr)
+	}
+	if !isDefault {
+		example = withAgentAddr(example, addr)
 	}
 	program := "peer"
 	if exe, err := os.Executable(); err == nil {
@@ -206,12 +212,12 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 	fmt.Fprintf(w, "  page   http://%s/\n", addr) // the fixtures in `peer help testing` read this line
 	fmt.Fprintf(w, "  redis  redis://%s\n", dev.Redis.Addr())
 	printDevSocket(w, dev.Agents[0].Socket())
-	fmt.Fprintf(w, "Try in another terminal:\n\n")
+	fmt.Fprintf(w, "Try this in another terminal, in a clone of peer. It spreads tasks across three workers, and kills one:\n\n  %s\n\n", example)
+	fmt.Fprintf(w, "Then look around:\n\n")
 	for _, try := range []struct{ command, args string }{
 		{"members", ""},
 		{"next", ""},
 		{"next", " --policy owner --key alice " + devcluster.ShardElection},
-		{"history", " " + devcluster.JobLock},
 	} {
 		fmt.Fprintf(w, "  %s %s%s%s\n", program, try.command, addrFlag, try.args)
 	}
@@ -224,6 +230,14 @@ func printWelcome(inv *invocation, dev *devcluster.Cluster) {
 			n, program, hint.Line("leave --addr %v", dev.Agents[n-1].HTTPAddr()), program, addrFlag)
 	}
 	fmt.Fprintf(w, "Press Ctrl-C to stop the cluster.\n")
+}
+
+// withAgentAddr returns a shell line that runs command with PEER_HTTP_ADDR set to addr.
+func withAgentAddr(command, addr string) string {
+	if runtime.GOOS == "windows" {
+		return fmt.Sprintf("$env:PEER_HTTP_ADDR='%s'; %s", addr, command) // PowerShell
+	}
+	return "PEER_HTTP_ADDR=" + hint.Line("%v", addr) + " " + command
 }
 
 // printDevSocket prints the socket, if there is one, and what happens to a killed program's locks.
