@@ -3,7 +3,6 @@ package crontab
 import (
 	"cmp"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -12,30 +11,47 @@ func (p *parser) advise(line int, text, fix string) {
 	p.Advice = append(p.Advice, Mistake{Line: line, Text: text, Fix: fix})
 }
 
-func (p *parser) adviseOnVariable(name, value string) {
-	switch {
-	case name == "MAILTO" && value != "":
-		p.advise(p.line, "MAILTO does not choose the recipient here, because cron sends the mail", "set it in the crontab that runs `peer cron`")
-	case strings.HasPrefix(name, "PEER_"):
+func (p *parser) adviseOnVariable(name string) {
+	if strings.HasPrefix(name, "PEER_") {
 		p.advise(p.line, fmt.Sprintf("%.80s applies to the commands below it, but not to their locks", name), "set it in the crontab that runs `peer cron`")
 	}
 }
-
-// notPipes matches what may contain a | that is no pipe: an escaped character, a quoted string, and ||.
-var notPipes = regexp.MustCompile(`\\.|'[^']*'|"(\\.|[^"\\])*"|\|\||>\|`)
 
 func (p *parser) adviseOnJob(job Job) {
 	if !strings.Contains(job.Command, "|") || strings.Contains(job.Command, "pipefail") {
 		return
 	}
-	isPipeline := strings.Contains(notPipes.ReplaceAllString(job.Command, ""), "|")
-	if isPipeline && !strings.Contains(job.Vars.Get("SHELLOPTS"), "pipefail") {
+	if hasPipeline(job.Command) && !strings.Contains(job.Vars.Get("SHELLOPTS"), "pipefail") {
 		p.advise(job.Line, job.Name+" counts as a success even if an early command of its pipeline fails",
 			"begin the command with `set -o pipefail;`, under SHELL=/bin/bash")
 	}
 }
 
-// adviseOnFirstJob looks at the job with the fewest variables, and then puts all advice in order.
+// adviseOnFile adds the advice that needs all jobs, and puts all advice in order.
+func (p *parser) adviseOnFile() {
+	p.adviseOnFirstJob()
+	p.adviseOnSharedFlocks()
+	slices.SortStableFunc(p.Advice, func(a, b Mistake) int { return cmp.Compare(a.Line, b.Line) })
+}
+
+func (p *parser) adviseOnSharedFlocks() {
+	firstUser := map[string]string{} // a job's name, by the file that it locks
+	for _, job := range p.Jobs {
+		if !strings.Contains(job.Command, "flock") {
+			continue
+		}
+		for _, file := range flockFiles(job) {
+			other := cmp.Or(firstUser[file], job.Name)
+			firstUser[file] = other
+			if other != job.Name {
+				p.advise(job.Line, fmt.Sprintf("%s and %s use one flock file, which does not keep them apart on different hosts", other, job.Name),
+					"in both lines, replace flock and its file with `peer lock NAME --`, under a name that no job has")
+			}
+		}
+	}
+}
+
+// adviseOnFirstJob looks at the job with the fewest variables.
 func (p *parser) adviseOnFirstJob() {
 	if len(p.Jobs) == 0 {
 		return
@@ -47,5 +63,4 @@ func (p *parser) adviseOnFirstJob() {
 				"begin the file with a line such as "+example)
 		}
 	}
-	slices.SortStableFunc(p.Advice, func(a, b Mistake) int { return cmp.Compare(a.Line, b.Line) })
 }

@@ -5,21 +5,18 @@
 //	0 3 * * * pg_dump shop >/backup/shop-$(date +\%F)
 //
 // Schedules, variables, % and backslashes mean what they mean to Debian's cron, and CRON_TZ what it means to cronie.
-// Unlike cron, the package never refuses a whole file for one line: it reports a Mistake, and keeps the other jobs.
+// Unlike cron, the package never refuses a whole file for one line: it reports a Mistake, and keeps the jobs that the
+// line cannot affect.
 // It starts nothing, and what it must know of the host comes through Host.
 package crontab
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"slices"
 
 	"github.com/peerhq/peer/cmd/peer/internal/environ"
 	"github.com/peerhq/peer/internal/app/jobs/schedule"
-	"github.com/peerhq/peer/internal/base/textfile"
 )
 
 // The limits of a file. One that exceeds MaxSize or MaxJobs has no jobs.
@@ -34,6 +31,7 @@ type File struct {
 	Jobs     []Job
 	Mistakes []Mistake // in the order of their lines
 	Advice   []Mistake // about lines that work, but perhaps not as their author expects
+	Version  Version
 }
 
 // A Job is a line that can run, together with its marker and the variables above it.
@@ -42,7 +40,7 @@ type Job struct {
 	Line     int
 	Flags    []string          // the words after the name in the marker
 	Schedule schedule.Schedule // in the zone of CRON_TZ, which Schedule.Cron then includes
-	Command  string            // for the shell
+	Command  string            // for the shell, without a final &
 	Input    string            // the text after the first %
 	Vars     environ.List      // a later entry replaces an earlier one
 }
@@ -60,7 +58,8 @@ func (j Job) DiscardsOutput() bool {
 	return isSet && value == ""
 }
 
-// A Mistake keeps a line from working. Its texts never repeat a command or a variable's value, which may hold a password.
+// A Mistake keeps a line from working. The texts of one that has a line may quote a word of it, which can be a password, so
+// they are only for those who may read the file.
 type Mistake struct {
 	Line int    // 0 if it is about the whole file
 	Job  string // the name of the job that it keeps from running, if there is one
@@ -86,32 +85,4 @@ type Host struct {
 	CheckFlags func(Job) error
 	// IsUserColumn reports whether word, with which a job's command begins, names a user and no command.
 	IsUserColumn func(word string, j Job) bool
-}
-
-// Read parses the file at path. A file that cannot be read has one mistake.
-func Read(path string, h Host) File {
-	text, err := readText(path)
-	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
-		err = pathErr.Err
-	}
-	switch {
-	case errors.Is(err, textfile.ErrTooLarge):
-		return refused(fmt.Sprintf("the file is larger than %d MiB", MaxSize>>20), "move long commands into scripts")
-	case err != nil:
-		return refused(fmt.Sprintf("the file cannot be read (%v)", err), "check its path, and that this user may read it")
-	}
-	return Parse(string(text), h)
-}
-
-func readText(path string) ([]byte, error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	return textfile.Read(f, MaxSize)
-}
-
-func refused(why, fix string) File {
-	return File{Mistakes: []Mistake{{Text: why + ", so none of its jobs runs", Fix: fix}}}
 }

@@ -32,34 +32,47 @@ type parser struct {
 	line   int
 	zone   schedule.Zone
 	vars   environ.List
-	broken map[string]int // the variables whose last setting is a mistake, with its line
+	broken []brokenVariable
 	marker *marker        // the one that still lacks its line
 	named  map[string]int // the line of each name's first marker
+
+	next         string // the text of the line after this one
+	continuation int    // the line after the last job that ends in a backslash
 }
 
 // Parse parses the text of a file.
 func Parse(text string, h Host) File {
-	p := &parser{host: h, zone: h.Zone, broken: map[string]int{}, named: map[string]int{}}
-	for line := range strings.Lines(text) {
+	p := &parser{host: h, zone: h.Zone, named: map[string]int{}}
+	for text != "" {
+		var line string
+		line, text = cutLine(text)
+		p.next, _ = cutLine(text)
 		p.line++
-		p.parseLine(strings.TrimLeft(strings.TrimRight(line, "\r\n"), blanks))
+		p.parseLine(line)
 		if len(p.named) > MaxJobs || len(p.Mistakes) > MaxJobs {
 			return refused(fmt.Sprintf("the file has more than %d jobs or mistakes", MaxJobs), "check that it is a crontab, or split it")
 		}
 	}
 	p.dropMarker()
 	slices.SortStableFunc(p.Mistakes, func(a, b Mistake) int { return cmp.Compare(a.Line, b.Line) })
-	p.adviseOnFirstJob()
+	p.adviseOnFile()
 	return p.File
 }
+
+func cutLine(text string) (line, rest string) {
+	line, rest, _ = strings.Cut(text, "\n")
+	return strings.TrimLeft(strings.TrimRight(line, "\r"), blanks), rest
+}
+
+var strayReturn = Mistake{Text: "the line contains a carriage return, which does not end it", Fix: "save the file with Unix or Windows line endings"}
 
 var markerPattern = regexp.MustCompile(`^(?i)#[\s\p{Zs}]*peer[\s\p{Zs}]*:`)
 
 func (p *parser) parseLine(line string) {
 	switch {
 	case strings.TrimSpace(line) == "":
-	case strings.Contains(line, "\r") && (line[0] == '#' || isAssignment(line)):
-		p.report("the line contains a carriage return, which does not end it", "save the file with Unix or Windows line endings")
+	case line[0] == '#' && strings.Contains(line, "\r"):
+		p.report(strayReturn.Text, strayReturn.Fix)
 	case line[0] == '#':
 		if start := markerPattern.FindString(line); start != "" {
 			p.parseMarker(strings.Fields(line[len(start):]))
@@ -110,6 +123,9 @@ func (p *parser) parseJob(line string) {
 	m := cmp.Or(p.marker, &marker{})
 	p.marker = nil
 	job := Job{Name: m.name, Line: p.line, Flags: m.flags, Vars: slices.Clip(p.vars)}
+	if endsInBackslash(line) {
+		p.continuation = p.line + 1
+	}
 	mistake := p.readJob(&job, line)
 	switch {
 	case mistake.Text != "":
@@ -153,6 +169,10 @@ func (p *parser) readJob(job *Job, line string) Mistake {
 	switch {
 	case first == "" || first[0] == '#':
 		return Mistake{Text: "the line has no command", Fix: "write the command after the schedule"}
+	case endsInBackslash(line):
+		return Mistake{Text: "the line ends in a backslash, but a crontab does not join lines", Fix: "write the job on one line"}
+	case mayContinueJob(p.next):
+		return Mistake{Text: "the job does not run, because the next line may be a part of it", Fix: "write the job on one line"}
 	case first == "*" || first == "?":
 		return Mistake{Text: "the schedule has more than five fields", Fix: "leave out the seconds or the year"}
 	case runsPeerJob.MatchString(job.Command):
@@ -163,7 +183,20 @@ func (p *parser) readJob(job *Job, line string) Mistake {
 			Fix:  "remove that word, and run `peer cron` from that user's crontab; if it is a program, write its full path",
 		}
 	}
-	return p.checkVariables(*job)
+	job.Command = inForeground(job.Command)
+	return p.checkVariables()
+}
+
+func endsInBackslash(line string) bool {
+	return strings.HasSuffix(strings.TrimRight(line, blanks), `\`)
+}
+
+// likeSchedule matches a line that begins with a nickname or two fields of a schedule, even if their values are wrong.
+var likeSchedule = regexp.MustCompile(`^(@[a-zA-Z]+|[\d*~][\d*~,/-]*[ \t]+[\d*~][\d*~,/-]*)([ \t]|$)`)
+
+// mayContinueJob reports whether line, which follows a job, may be the rest of its command, as after an editor's line wrap.
+func mayContinueJob(line string) bool {
+	return strings.TrimSpace(line) != "" && line[0] != '#' && !isAssignment(line) && !likeSchedule.MatchString(line)
 }
 
 // checkText returns the mistake of a line that no program could be given.

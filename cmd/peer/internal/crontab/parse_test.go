@@ -47,7 +47,7 @@ func onlyJob(t *testing.T, text string) Job {
 func TestPercentAndBackslashAreReadAsByDebiansCron(t *testing.T) {
 	for _, c := range []struct{ text, command, input string }{
 		{`date +\%F # no comment`, `date +%F # no comment`, ""},
-		{`echo a\b a\\b c\\\%d e\`, `echo a\b a\b c\%d e\`, ""},
+		{`echo a\b a\\b c\\\%d`, `echo a\b a\b c\%d`, ""},
 		{`cat%one%two`, "cat", "one\ntwo\n"},
 		{`cat%one%`, "cat", "one\n"},
 		{`cat%`, "cat", ""},
@@ -57,6 +57,25 @@ func TestPercentAndBackslashAreReadAsByDebiansCron(t *testing.T) {
 	} {
 		if job := onlyJob(t, "# peer: a\n \t0  3\t* * *  "+c.text); job.Command != c.command || job.Input != c.input {
 			t.Errorf("%s: command = %q and input = %q, want %q and %q", c.text, job.Command, job.Input, c.command, c.input)
+		}
+	}
+}
+
+func TestOnlyAFinalAmpersandIsDropped(t *testing.T) {
+	for text, want := range map[string]string{
+		`nohup work >log 2>&1 &`: `nohup work >log 2>&1 `,
+		"work&\t":                `work`,
+		`a & b &`:                `a & b `,
+		`work "#" & # it's slow`: `work "#" `,
+		`cat &%input &`:          `cat `,
+		`(work &)`:               `(work &)`,
+		`echo \&`:                `echo \&`,
+		`echo 'a & # b'`:         `echo 'a & # b'`,
+		`work # later: &`:        `work # later: &`,
+		`a &&`:                   `a &&`,
+	} {
+		if got := onlyJob(t, "# peer: a\n@daily "+text).Command; got != want {
+			t.Errorf("%s: command = %q, want %q", text, got, want)
 		}
 	}
 }
@@ -123,9 +142,7 @@ func TestSettingsApplyToTheLinesBelowThemInEveryEncoding(t *testing.T) {
 	}
 	for name, text := range map[string]string{"Unix": sample, "Notepad": windows, "PowerShell": string(powerShell)} {
 		path := filepath.Join(t.TempDir(), "jobs.cron")
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeAt(t, path, text, time.Now().Add(-time.Hour))
 		if f := Read(path, testHost(t)); !slices.Equal(describeJobs(f), want) || len(f.Mistakes) > 0 {
 			t.Errorf("%s: jobs = %q and mistakes = %v, want %q", name, describeJobs(f), f.Mistakes, want)
 		}
@@ -155,11 +172,20 @@ var mistakeCases = []struct{ text, want string }{
 	{"# peer: a\n0 3 * * * a\x00b", "f:4: the line contains a NUL byte"},
 	{"# peer: a\n0 3 * * * " + strings.Repeat("x", MaxLine), "f:4: the line is longer than 64 KiB"},
 	{"# Jobs\r# peer: a\r0 3 * * * true", "f:3: the line contains a carriage return"},
-	{"A=1\r# peer: a\r0 3 * * * true", "f:3: the line contains a carriage return"},
-	{"export A=1", "f:3: a crontab has no `export`; write A=VALUE"},
-	{`A="x" # why`, "f:3: the value of A does not end with its closing quote"},
-	{"DIR='/tmp\n# peer: a\n@daily rm -r ${DIR}/x", "f:3: the value of DIR|f:5: the job does not run, because it needs DIR; correct line 3"},
-	{"CRON_TZ=Mars/Base\n# peer: a\n@daily true\nCRON_TZ=UTC", `f:3: the time zone "Mars/Base" is unknown|f:5: the job does not run, because it needs CRON_TZ`},
+	{"A=1\r# peer: a\r0 3 * * * true\nA=1", "f:3: the line contains a carriage return"},
+	{"export A=1\nA=1", "f:3: a crontab has no `export`; write A=VALUE"},
+	{`A="x" # why` + "\nA=x", "f:3: the value of A does not end with its closing quote"},
+	{"DB=shop\nDB='scratch\nB=1\n# peer: a\n@daily psql\nDB=x", "f:4: the value of DB|f:7: the job does not run, because it may need DB; correct line 4"},
+	{"export A=1\nB=\r2\nA=1\n# peer: a\n@daily true\nB=2", "f:3: a crontab has no|f:4: the line contains a carriage|f:7: the job does not run, because it may need B"},
+	{"CRON_TZ=Mars/Base\n# peer: a\n@daily true\nCRON_TZ=UTC", `f:3: the time zone "Mars/Base" is unknown|f:5: the job does not run, because it may need CRON_TZ`},
+	{"# peer: a\n@daily find /backup -delete \\\n  -mtime +30", `f:4: the line ends in a backslash|f:5: the schedule does not`},
+	{"# peer: a\n@daily clean \\ \nKEEP=30 now\n# peer: b\n@daily true\nKEEP=1", "f:4: the line ends in a backslash|f:5: KEEP may be|f:7: the job does not run"},
+	{"# peer: a\n@daily clean\n--keep 30", "f:4: the job does not run, because the next line may be a part of it|f:5: "},
+	{"# peer: a\n@daily clean\n2>/dev/null 1>&2", "f:4: the job does not run|f:5: "},
+	{"# peer: a\n@daily curl -d\n@body.json host", "f:4: the job does not run|f:5: "},
+	{"@dialy true", `f:3: "@dialy" is none of`},
+	{"61 */2 * * * true", `f:3: "61" is no valid minute`},
+	{"\nstray words", "f:4: the schedule does not"},
 }
 
 func wantRemarks(t *testing.T, text string, got []Mistake, want string) {
@@ -184,13 +210,17 @@ func TestMistakeIsNamedAndLeavesTheOtherJobsAlone(t *testing.T) {
 func TestAdvice(t *testing.T) {
 	const head = "SHELL=/bin/bash\nPATH=/bin\n# peer: a\n"
 	for text, want := range map[string]string{
-		head + "@daily a | b":                            "f:4: a counts as a success even if",
-		head + "@daily set -o pipefail; a | b":           "",
-		head + `@daily a || grep 'x|y' "\"|" \| z`:       "",
-		head + "SHELLOPTS=pipefail\n@daily a | b":        "",
-		head + "MAILTO=ops\nMAILTO=''\n@daily a":         "f:4: MAILTO does not choose the recipient here",
-		head + "PEER_CONFIG=/etc/other.yaml\n@daily a":   "f:4: PEER_CONFIG applies to the commands below it",
-		"# peer: a\n@daily a\nSHELL=/bin/sh\nPATH=/bin:": "f:2: the file sets no SHELL for a|f:2: the file sets no PATH for a",
+		head + "@daily a | b":                      "f:4: a counts as a success even if",
+		head + "@daily set -o pipefail; a | b":     "",
+		head + `@daily a || grep 'x|y' "\"|" \| z`: "",
+		head + "SHELLOPTS=pipefail\n@daily a | b":  "",
+		head + "MAILTO=ops\nMAILTO=''\n@daily a":   "",
+		head + "@daily a # b | c":                  "",
+		head + "@daily flock -w 5 /run/l a\n# peer: b\nL=/run/l\n@daily cd /&&/bin/flock -xn \"$L\" b": "f:7: a and b use one flock file",
+		head + "@daily flock -w 0.5 /run/a a; flock /run/a b\n# peer: b\n@daily flock -w 0.5 /run/b b": "",
+		head + "@daily (flock 9; a) 9>/run/a\n# peer: b\n@daily (flock 9; a) 9>/run/b":                 "",
+		head + "PEER_CONFIG=/etc/other.yaml\n@daily a":                                                 "f:4: PEER_CONFIG applies to the commands below it",
+		"# peer: a\n@daily a\nSHELL=/bin/sh\nPATH=/bin:":                                               "f:2: the file sets no SHELL for a|f:2: the file sets no PATH for a",
 	} {
 		f := Parse(text, testHost(t))
 		wantRemarks(t, text, f.Advice, want)
@@ -266,4 +296,12 @@ func FuzzCrontab(f *testing.F) {
 			t.Errorf("with CRLF, the file is %+v, want %+v", windows, file)
 		}
 	})
+}
+
+// writeAt writes a file that was last changed at this time.
+func writeAt(t *testing.T, path, text string, changed time.Time) {
+	t.Helper()
+	if err := errors.Join(os.WriteFile(path, []byte(text), 0o600), os.Chtimes(path, changed, changed)); err != nil {
+		t.Error(err)
+	}
 }

@@ -3,17 +3,14 @@ package crontab
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/peerhq/peer/internal/app/jobs/schedule"
 )
 
-var (
-	// assignment captures a shell's `export`, which cron does not know, and the name, which may be in quotes.
-	assignment = regexp.MustCompile(`^(export[ \t]+)?("[^"=]+"|'[^'=]+'|[^ \t="']+)[ \t]*=[ \t]*`)
-	// reference captures the name in $NAME or ${NAME}.
-	reference = regexp.MustCompile(`\$\{?(\w+)`)
-)
+// assignment captures a shell's `export`, which cron does not know, and the name, which may be in quotes.
+var assignment = regexp.MustCompile(`^(export[ \t]+)?("[^"=]+"|'[^'=]+'|[^ \t="']+)[ \t]*=[ \t]*`)
 
 func isAssignment(line string) bool { return assignment.MatchString(line) }
 
@@ -24,6 +21,10 @@ func (p *parser) parseAssignment(line string) {
 	mistake := checkText(line)
 	switch {
 	case mistake.Text != "":
+	case strings.Contains(line, "\r"):
+		mistake = strayReturn
+	case p.line == p.continuation:
+		mistake = Mistake{Text: fmt.Sprintf("%.80s may be a variable or a part of the job above it", name), Fix: "write the job on one line, without the backslash"}
 	case match[1] != "":
 		mistake = Mistake{Text: "a crontab has no `export`", Fix: fmt.Sprintf("write %.80s=VALUE", name)}
 	case !isClosed:
@@ -31,16 +32,16 @@ func (p *parser) parseAssignment(line string) {
 	case name == "CRON_TZ":
 		mistake = p.setZone(value)
 	}
+	p.broken = slices.DeleteFunc(p.broken, func(v brokenVariable) bool { return v.name == name })
 	if mistake.Text != "" {
 		p.report(mistake.Text, mistake.Fix)
-		p.broken[name] = p.line
+		p.broken = append(p.broken, brokenVariable{name, p.line})
 		return
 	}
-	delete(p.broken, name)
 	if name != "LOGNAME" { // cron does not let a crontab change it
 		p.vars = append(p.vars, name+"="+value)
 	}
-	p.adviseOnVariable(name, value)
+	p.adviseOnVariable(name)
 }
 
 func (p *parser) setZone(name string) Mistake {
@@ -75,19 +76,18 @@ func unquote(text string) string {
 	return text
 }
 
-// checkVariables keeps a job from running without a variable that it visibly needs, as in `rm -r $DIR/*`.
-func (p *parser) checkVariables(job Job) Mistake {
+// A brokenVariable is one whose last setting has a mistake.
+type brokenVariable struct {
+	name string
+	line int
+}
+
+// checkVariables keeps a job from running below a broken variable. Its line need not mention the variable, because
+// programs such as psql read their environment themselves.
+func (p *parser) checkVariables() Mistake {
 	if len(p.broken) == 0 {
 		return Mistake{}
 	}
-	needed := []string{"CRON_TZ", "SHELL", "HOME"}
-	for _, match := range reference.FindAllStringSubmatch(job.Command, -1) {
-		needed = append(needed, match[1])
-	}
-	for _, name := range needed {
-		if line := p.broken[name]; line != 0 {
-			return Mistake{Text: fmt.Sprintf("the job does not run, because it needs %.80s", name), Fix: fmt.Sprint("correct line ", line)}
-		}
-	}
-	return Mistake{}
+	first := p.broken[0]
+	return Mistake{Text: fmt.Sprintf("the job does not run, because it may need %.80s", first.name), Fix: fmt.Sprint("correct line ", first.line)}
 }

@@ -1,0 +1,65 @@
+package crontab
+
+import (
+	"cmp"
+	"os"
+	"path"
+	"regexp"
+	"strings"
+)
+
+// This file has the little that the package must know of the shell's syntax.
+
+var (
+	quotedText = regexp.MustCompile(`\\.|'[^']*'|"(\\.|[^"\\])*"`)
+	comment    = regexp.MustCompile(`[ \t;&]#`)
+	// finalAmpersand leaves out the operators &&, >&, <&, |& and ;&.
+	finalAmpersand = regexp.MustCompile(`[^&<>|;]&[ \t]*$`)
+	pipe           = regexp.MustCompile(`[^|>]\|[^|]`)
+)
+
+// syntaxOf returns command without its comment, and with an x for each byte that is quoted or escaped.
+func syntaxOf(command string) string {
+	masked := quotedText.ReplaceAllStringFunc(command, func(text string) string { return strings.Repeat("x", len(text)) })
+	if at := comment.FindStringIndex(masked); at != nil {
+		return masked[:at[0]+1]
+	}
+	return masked
+}
+
+// inForeground drops a final &, so that the work is the job and its status counts.
+func inForeground(command string) string {
+	syntax := syntaxOf(command)
+	if !finalAmpersand.MatchString(syntax) {
+		return command
+	}
+	return command[:strings.LastIndexByte(syntax, '&')]
+}
+
+func hasPipeline(command string) bool { return pipe.MatchString(syntaxOf(command)) }
+
+var (
+	// flockOptionWithValue matches an option of flock(1) whose value is the next word.
+	flockOptionWithValue = regexp.MustCompile(`^(-[a-zA-Z]*[wE]|--timeout|--wait|--conflict-exit-code)$`)
+	descriptor           = regexp.MustCompile(`^\d+$`)
+)
+
+// flockFiles returns the files that job's line passes to flock(1).
+func flockFiles(job Job) (files []string) {
+	expanded := os.Expand(job.Command, func(name string) string { return cmp.Or(job.Vars.Get(name), "$"+name) })
+	words := strings.FieldsFunc(expanded, func(r rune) bool { return strings.ContainsRune(blanks+`;&|()'"`, r) })
+	wantsFile := false
+	for i, word := range words {
+		switch {
+		case !wantsFile:
+			wantsFile = path.Base(word) == "flock"
+		case word[0] == '-' || flockOptionWithValue.MatchString(words[i-1]):
+		case descriptor.MatchString(word):
+			wantsFile = false
+		default:
+			wantsFile = false
+			files = append(files, path.Clean(word))
+		}
+	}
+	return files
+}
