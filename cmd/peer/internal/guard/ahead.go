@@ -123,8 +123,9 @@ func (s *idleGuard) start(cfg Config) (*Guard, error) {
 		Holder: os.Getpid(),
 		Hold:   cfg.Hold,
 
-		NoTerminal:     cfg.NoTerminal,
-		BackgroundWait: cfg.BackgroundWait,
+		NoTerminal:      cfg.NoTerminal,
+		BackgroundWait:  cfg.BackgroundWait,
+		BackgroundUntil: cfg.BackgroundUntil,
 	}})
 	defer s.keepResuming()()
 	in := bufio.NewReader(s.reports)

@@ -83,6 +83,20 @@ func TestBackgroundWorkThatIsStoppedIsNamed(t *testing.T) {
 	}
 }
 
+func TestBackgroundUntilExtendsTheWait(t *testing.T) {
+	t.Parallel()
+	g, err := run(t, "sleep 0.5 &", func(c *guard.Config) {
+		c.BackgroundWait = time.Millisecond
+		c.BackgroundUntil = time.Now().Add(time.Hour)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := result(t, g); r != (guard.Result{}) {
+		t.Errorf("Result = %+v, want a plain success", r)
+	}
+}
+
 func TestBackgroundWorkOfAKilledCommandIsStoppedAtOnce(t *testing.T) {
 	t.Parallel()
 	g, _ := startWithBackgroundWait(t, `sleep 60 & kill $$`, time.Hour)

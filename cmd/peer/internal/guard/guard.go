@@ -55,7 +55,7 @@ import (
 
 // Config configures a guarded command.
 type Config struct {
-	Title  string        // shown after the guard's name in the process list; the lock's name
+	Title  string        // shown after the guard's name in the process list; the lock's name, or empty
 	Path   string        // the executable, as exec.LookPath found it
 	Args   []string      // the arguments, including the program's name
 	Env    []string      // the environment of the command and of the guard
@@ -69,6 +69,8 @@ type Config struct {
 	// BackgroundWait is how long the command's other processes may run after it has exited, unless
 	// it was asked to stop. Default: they get TERM at once.
 	BackgroundWait time.Duration
+	// BackgroundUntil extends a BackgroundWait that would end before it.
+	BackgroundUntil time.Time
 
 	// NoTerminal denies the command the controlling terminal, for a process that runs several
 	// commands.

@@ -381,7 +381,7 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 		s.sessions.commandKilled(descendants(0))
 	}
 	if s.mayAwaitBackground(ws) {
-		s.backgroundUntil = clock() + int64(s.cmd.BackgroundWait)
+		s.backgroundUntil = clock() + int64(max(s.cmd.BackgroundWait, time.Until(s.cmd.BackgroundUntil)))
 	}
 	if !s.awaitsBackground() || s.hasInterruptedWork() {
 		s.cleanUp()

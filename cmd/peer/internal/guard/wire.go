@@ -50,8 +50,9 @@ type runOrder struct {
 	Holder int               `json:"holder"` // the holder's process ID
 	Hold   lockclient.Handle `json:"hold"`   // the lock to release if the holder dies
 
-	NoTerminal     bool          // never give the command the controlling terminal
-	BackgroundWait time.Duration // see Config
+	NoTerminal      bool          // never give the command the controlling terminal
+	BackgroundWait  time.Duration // see Config
+	BackgroundUntil time.Time     // see Config
 }
 
 // report is a message from the guard to the holder.

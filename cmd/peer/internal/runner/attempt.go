@@ -107,6 +107,9 @@ func (a *Attempt) guardConfig(title string, tie locker.Tie) (cfg guard.Config, e
 		Title: title, Dir: a.spec.Dir, Env: a.systemd.Environ(a.spec.Environ).ForChild(), Stdin: a.streams.Stdin, Output: a.streams.Output,
 		Hold: tie.Handle, Conn: tie.Conn,
 	}
+	if a.spec.HidesName {
+		cfg.Title = ""
+	}
 	if a.streams.OpenInput != nil {
 		if cfg.Stdin, err = a.streams.OpenInput(); err != nil {
 			return cfg, err
@@ -142,6 +145,7 @@ func (a *Attempt) start(title string, tie locker.Tie, deadlines lockclient.Deadl
 	cfg.All = a.isElected() // a surviving daemon would run alongside the election's next owner
 	if !a.isElected() {
 		cfg.BackgroundWait = backgroundWait
+		cfg.BackgroundUntil = a.spec.BackgroundUntil
 	}
 	cfg.Env = slices.Concat(cfg.Env, env, ctl.Env)
 	cfg.NoTerminal = ctl.Suspend == nil

@@ -219,3 +219,18 @@ func TestJobDoesNotTakeItsOwnAbandonedGrantForARun(t *testing.T) {
 		})
 	}
 }
+
+func TestConnectUntilOnlyShortensConnectWait(t *testing.T) {
+	down := &lockclient.UnavailableError{Cause: lockclient.CauseRefused, Err: io.EOF}
+	for until, want := range map[time.Duration]time.Duration{20 * time.Second: 20 * time.Second, time.Hour: time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			spec := &Spec{ConnectWait: time.Minute, ConnectUntil: began.Add(until), Out: &output.Printer{Stderr: io.Discard}}
+			locks := scriptedLocker{began: began, answer: func(time.Duration, locker.Observer) error { return down }}
+			_, err := NewAttempt(spec, locks, AttemptOptions{}).Acquire(t.Context(), nil)
+			if waited := time.Since(began); waited != want || !IsOutage(err) {
+				t.Errorf("with %v left, Acquire returned %v after %v, want an outage after %v", until, err, waited, want)
+			}
+		})
+	}
+}

@@ -164,6 +164,9 @@ func (w *lockWait) pauseInOutage(err error) (time.Duration, error) {
 			w.lastFailure = time.Now()
 		}
 		w.deadline = w.lastFailure.Add(w.spec.ConnectWait)
+		if until := w.spec.ConnectUntil; !until.IsZero() && until.Before(w.deadline) {
+			w.deadline = until
+		}
 	}
 	if lockinfo.IsPause(err) {
 		extension := min(time.Since(w.lastFailure), w.extensionLeft)
