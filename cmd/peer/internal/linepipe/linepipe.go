@@ -5,9 +5,11 @@ package linepipe
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -17,8 +19,8 @@ import (
 const (
 	// maxLine bounds the memory for one stream of a COMMAND, in bytes. A longer line is split.
 	maxLine = 64 << 10
-	// After COMMAND has ended, its pipes are read until EOF. A stray process that could not be
-	// stopped may keep them open, so reading also ends after strayWait without data, or after
+	// After COMMAND has ended, its pipes are read until EOF. A daemon or a process that could not be
+	// stopped may keep them open, so reading also ends after waiting for strayWait in all, or after
 	// strayBytes, the largest pipe buffer that a user can set on Linux.
 	strayWait  = 500 * time.Millisecond
 	strayBytes = 1 << 20
@@ -29,9 +31,12 @@ type Pipe struct {
 	Writer *os.File
 	Copied chan struct{} // closed when the last line is written
 
-	reader         *os.File
-	closed         atomic.Bool
-	readAfterClose int // bytes
+	reader           *os.File
+	closed           atomic.Bool
+	sparesDaemons    atomic.Bool
+	readAfterClose   int // bytes
+	waitedAfterClose time.Duration
+	hasEnded         bool // no process can write to it any more
 }
 
 // Open returns a Pipe whose lines a goroutine of copying writes to dst. The caller must close it.
@@ -45,8 +50,21 @@ func Open(dst io.Writer, prefix string, copying *sync.WaitGroup) (*Pipe, error) 
 		defer close(pipe.Copied)
 		defer reader.Close()
 		copyLines(dst, prefix, source{pipe})
+		if !pipe.hasEnded && pipe.sparesDaemons.Load() {
+			discardRest(reader)
+		}
 	})
 	return pipe, nil
+}
+
+// discardRest leaves the pipe to cat(1), which outlives this process and ends with the last writer. Without a reader,
+// a daemon would die of SIGPIPE at its next line.
+func discardRest(reader *os.File) {
+	path, _ := exec.LookPath("cat")
+	cat := &exec.Cmd{Path: cmp.Or(path, "/bin/cat"), Args: []string{"cat"}, Stdin: reader, Dir: "/", Env: []string{}}
+	if cat.Start() == nil {
+		go func() { _ = cat.Wait() }() // ends with cat or with this process
+	}
 }
 
 // SameFile reports whether a and b are one file. With two descriptors for it, the kernel could interleave long lines.
@@ -69,20 +87,29 @@ func (p *Pipe) Close() {
 	_ = p.reader.SetReadDeadline(time.Now().Add(strayWait)) // also limits a Read that is already blocked
 }
 
+// CloseSparingDaemons is Close, but a daemon of the program can keep writing to the pipe. That output is discarded.
+func (p *Pipe) CloseSparingDaemons() {
+	p.sparesDaemons.Store(true)
+	p.Close()
+}
+
 // A source is the reading end of a Pipe.
 type source struct{ *Pipe }
 
-// Read reads from the pipe. After Close it renews the deadline on each call, so that a slow
+// Read reads from the pipe. After Close, only the time in Read counts against strayWait, so that a slow
 // destination loses no data.
-func (p source) Read(b []byte) (int, error) {
+func (p source) Read(b []byte) (n int, err error) {
+	defer func() { p.hasEnded = err == io.EOF }()
 	if !p.closed.Load() {
 		return p.reader.Read(b)
 	}
 	if p.readAfterClose >= strayBytes {
-		return 0, io.EOF
+		return 0, os.ErrDeadlineExceeded
 	}
-	_ = p.reader.SetReadDeadline(time.Now().Add(strayWait))
-	n, err := p.reader.Read(b)
+	began := time.Now()
+	_ = p.reader.SetReadDeadline(began.Add(strayWait - p.waitedAfterClose))
+	n, err = p.reader.Read(b)
+	p.waitedAfterClose += time.Since(began)
 	p.readAfterClose += n
 	return n, err
 }
