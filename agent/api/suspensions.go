@@ -13,6 +13,8 @@ type Suspension struct {
 	By     string     `json:"by"`     // the user and the host, for display
 	Since  time.Time  `json:"since"`
 	Until  *time.Time `json:"until"` // null if only a resume ends it
+	// Skipped is when it last made a start of the job skip its scheduled time, if it has.
+	Skipped time.Time `json:"skipped,omitzero"`
 }
 
 // Suspensions answers GET /v1/suspensions and /v1/suspensions/{name}.

@@ -57,8 +57,13 @@ func TestSuspendWaitsForARunningJobAndLaterStartsSkip(t *testing.T) {
 	wantExit(t, "by hand", job(false, "--now").start(), 0, "runs\n")
 	wantPeer(t, a, exit.OK, "backup - suspended", "jobs")
 	wantPeer(t, a, exit.Negative, "not a watched job", "jobs", "bakcup")
-	wantPeer(t, a, exit.OK, "resumed backup", "resume", "backup")
+	wantPeer(t, a, exit.OK, "resumed backup peer resume: backup has skipped a scheduled time", "resume", "backup")
 	wantExit(t, "after the resume", job(true, "--at-least=1ms").start(), 0, "runs\n")
+
+	wantPeer(t, a, exit.OK, "suspended backup", "suspend", "backup")
+	if _, _, stderr := runInProcess(t, []string{"PEER_HTTP_ADDR=unix://" + a.Socket()}, "resume", "backup"); stderr != "" {
+		t.Errorf("after a suspension that skipped nothing, peer resume printed %q, want nothing", stderr)
+	}
 }
 
 func TestSuspendAndResumeAllCoverEveryKnownName(t *testing.T) {

@@ -16,6 +16,9 @@ func APISuspension(s ledger.Suspension) api.Suspension {
 	if !s.Until.IsZero() {
 		out.Until = new(s.Until)
 	}
+	if !s.Skipped.Before(s.Since) { // otherwise that was an earlier suspension
+		out.Skipped = s.Skipped
+	}
 	return out
 }
 

@@ -171,7 +171,8 @@ type Resumption struct {
 	Resumed func(name string)
 }
 
-// Resume ends the suspensions of the names. It notes the known names that have none, and refuses unknown ones.
+// Resume ends the suspensions of the names. It notes the jobs that have skipped a time and the known names that have no
+// suspension, and refuses unknown names.
 func Resume(ctx context.Context, agent Agent, r Resumption) error {
 	suspensions, err := suspensionsByName(ctx, agent)
 	if err != nil {
@@ -194,6 +195,10 @@ func Resume(ctx context.Context, agent Agent, r Resumption) error {
 			return partly(err, "resumed", names[:i])
 		}
 		r.Resumed(name)
+		if skipped := suspensions[name].Skipped; !skipped.IsZero() {
+			r.Note("%s has skipped a scheduled time, most recently at %s; peer does not make that up, so run the job with --now if you need that run",
+				name, skipped.Local().Format("2006-01-02 15:04 MST"))
+		}
 	}
 	return nil
 }
