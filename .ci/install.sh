@@ -84,7 +84,7 @@ install_programs() {
 	[ "$1" = full ] || return 0
 	from_debian /usr/share/doc/postgresql:postgresql mariadbd:mariadb-server supervisord:supervisor cron:cron logger:bsdutils php:php-cli \
 		/usr/share/doc/php-curl:php-curl /usr/share/doc/python3-psycopg2:python3-psycopg2 /usr/share/doc/python3-pymysql:python3-pymysql
-	from_debian make:make sudo:sudo pgrep:procps
+	from_debian make:make sudo:sudo pgrep:procps /usr/share/doc/busybox-static:busybox-static
 	from_debian chromium:chromium promtool:prometheus nginx:nginx-light /usr/share/doc/libnginx-mod-stream:libnginx-mod-stream caddy:caddy zsh:zsh fish:fish \
 		dnsmasq:dnsmasq-base unbound:unbound /usr/share/doc/python3-consul2:python3-consul2 \
 		qemu-system-x86_64:qemu-system-x86 debootstrap:debootstrap mkfs.ext4:e2fsprogs ssh:openssh-client \

@@ -75,7 +75,7 @@ func (fakeSuspensions) RecordSkip(context.Context, string) error { return nil }
 type fakeCrontabs struct{}
 
 func (fakeCrontabs) Crontabs(context.Context) (jobapi.Crontabs, error) {
-	return jobapi.Crontabs{Crontabs: []jobapi.Crontab{}}, nil
+	return jobapi.Crontabs{Crontabs: []jobapi.CalledCrontab{}}, nil
 }
 
 func (fakeCrontabs) DeclareCrontab(context.Context, string, jobapi.Crontab) error { return nil }

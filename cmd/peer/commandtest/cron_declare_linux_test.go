@@ -9,6 +9,7 @@ import (
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/app/jobs/jobapi"
+	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -24,7 +25,10 @@ func TestCronDeclaresItsJobsAndErrorsDirectlyAndThroughTheAgent(t *testing.T) {
 	wantPeer(t, a, exit.OK, "* * * idle", "jobs")
 	wantPeer(t, a, exit.OK, "suspended backup", "suspend", "backup")
 
-	s.cron("a", notDue()+"* * * * * unnamed\n", "--addr", "unix://"+a.Socket()).wantEnd(exit.Config, "*a.cron:4: *\n")
+	s.cron("a", notDue()+"0 3 * * PGPASSWORD=s3cret dump\n", "--addr", "unix://"+a.Socket()).wantEnd(exit.Config, "*a.cron:4: *s3cret*\n")
+	if _, status, _ := runInProcess(t, []string{"PEER_HTTP_ADDR=unix://" + a.Socket()}, "status", "-o", "json"); strings.Contains(status, "s3cret") || !strings.Contains(status, "line 4") {
+		t.Errorf("the status is %s, want the line's number but not its text", status)
+	}
 	wantPeer(t, a, exit.Negative, "has errors on a, so some jobs do not run there", "alerts")
 	s.cron("a", notDue(), "--now", "backup").wantEnd(1, "")
 	wantPeer(t, a, exit.Negative, "`peer cron --now backup FILE`", "alerts", "-o", "json")
@@ -67,4 +71,21 @@ func TestCronWithNothingDueIsSilentWhileRedisOrTheAgentIsDown(t *testing.T) {
 	s := newCronSite(t, 0)
 	s.cron("a", notDue(), "--redis", "redis://"+freeAddr()).wantEnd(exit.OK, "")
 	s.cron("a", notDue(), "--addr", "unix://"+s.home+"/none").wantEnd(exit.OK, "")
+}
+
+func TestNameInTwoFilesOfAHostIsReportedInTheSecondMinute(t *testing.T) {
+	slow.Full(t)
+	s := newCronSite(t, 20*time.Second)
+	a := startAgent(t, "a", func(c *agent.Config) { c.Redis.URL = "redis://" + s.redis.Addr() })
+	putFile(t, s.home, "other.cron", notDue())
+	callAll := func() {
+		s.cron("b", notDue()).wantEnd(exit.OK, "")
+		s.cron("a", notDue()).wantEnd(exit.OK, "")
+		s.peer("a", "cron", "--addr", "unix://"+a.Socket(), s.home+"/other.cron").wantEnd(exit.OK, "")
+	}
+	callAll()
+	wantPeer(t, a, exit.OK, "", "alerts")
+	minuteWith(time.Minute)
+	callAll()
+	wantPeer(t, a, exit.Negative, "on a, the job in line 3 has the name of one in another file", "alerts")
 }

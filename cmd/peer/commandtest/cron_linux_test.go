@@ -12,32 +12,40 @@ import (
 
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/internal/testkit/testredis"
 )
 
 // A cronSite is a Redis, and a home directory that its hosts share.
 type cronSite struct {
-	t     *testing.T
-	redis *testredis.Server
-	home  string
+	t      *testing.T
+	redis  *testredis.Server
+	home   string
+	syslog string // the path of a socket, at which only some tests listen
 }
 
 // newCronSite waits until the minute has at least left to go, so that a test's calls belong to one scheduled time.
 func newCronSite(t *testing.T, left time.Duration) *cronSite {
 	slow.Test(t)
 	t.Parallel()
-	s := &cronSite{t, testredis.StartAny(t), t.TempDir()}
+	s := &cronSite{t, testredis.StartAny(t), t.TempDir(), testenv.ShortDir(t) + "/log"}
+	minuteWith(left)
+	return s
+}
+
+// minuteWith waits until the minute has at least left to go, and returns it.
+func minuteWith(left time.Duration) time.Time {
 	if until := time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)); until < left {
 		time.Sleep(until)
 	}
-	return s
+	return time.Now().Truncate(time.Minute)
 }
 
 // peer prepares a command on host.
 func (s *cronSite) peer(host string, args ...string) *process {
 	p := peerLock(s.t, s.redis)
 	p.Args = append([]string{"peer"}, args...)
-	p.Env = append(p.Env, "PEER_NAME="+host, "HOME="+s.home, "XDG_STATE_HOME="+filepath.Join(s.home, host))
+	p.Env = append(p.Env, "PEER_NAME="+host, "HOME="+s.home, "XDG_STATE_HOME="+filepath.Join(s.home, host), "PEER_TEST_SYSLOG="+s.syslog)
 	return p
 }
 
@@ -119,7 +127,7 @@ func TestCronPrintsAClashOfNamesButNotTheMoveFromPeerJob(t *testing.T) {
 	s.wantFile("first", "old\n")
 	s.wantFile("second", "new\n")
 	s.cron("c", "# peer: second\n* * * * * other\n").wantEnd(exit.Timeout,
-		"peer: cron: second: COMMAND did not run, because another command on b has taken the name second; *`peer cron --now second FILE`\n")
+		"peer: cron: second: COMMAND did not run, because another command on b has taken the name second; *`sudo -Hu * peer cron --now second */c.cron`\n")
 }
 
 func TestCronTellsAnOutageOnceForAllJobs(t *testing.T) {
@@ -127,7 +135,39 @@ func TestCronTellsAnOutageOnceForAllJobs(t *testing.T) {
 	s.redis.Shutdown()
 	s.cron("a", "# peer: x --connect-wait 1s\n* * * * * true\n# peer: y --connect-wait 1s\n* * * * * true\n").
 		wantEnd(exit.Unavailable, "peer: cron: x: redis *refused*; so x, y did not run on this host\n")
+	s.cron("a", "# peer: x --connect-wait 1s\n* * * * * true\n").wantEnd(exit.Unavailable, "")
 	s.cron("a", "# peer: x\n0 0 31 2 * true\n").wantEnd(0, "")
+}
+
+// Redis is down for longer than the default --connect-wait, and returns with its data.
+func TestDailyJobStartsLateAfterAnOutage(t *testing.T) {
+	slow.Full(t)
+	s := newCronSite(t, 0)
+	s.redis = testredis.Start(t)
+	daily := "@daily"
+	file := func(name, flags string) string {
+		return fmt.Sprintf("CRON_TZ=UTC\n# peer: %s --ttl 6s %s\n%s echo ran >>%[1]s\n", name, flags, daily)
+	}
+	s.cron("a", file("owed", ""), "--now", "owed").wantEnd(0, "") // stands for yesterday's run
+	s.cron("b", file("edited", ""), "--now", "edited").wantEnd(0, "")
+	for _, name := range []string{"owed", "edited"} {
+		putFile(t, s.home, name, "")
+	}
+	s.redis.Shutdown()
+	daily = minuteWith(20 * time.Second).UTC().Format("4 15 * * *")
+	owed, edited, unknown := s.cron("a", file("owed", "")).start(), s.cron("b", file("edited", "")).start(), s.cron("c", file("unknown", "")).start()
+	punctual := s.cron("d", file("punctual", "--connect-wait 2m")).start()
+	<-punctual.ended
+	punctual.wantEnd(exit.Unavailable, "peer: cron: punctual: redis *refused*\n")
+	putFile(t, s.home, "b.cron", "# later\n")
+	time.Sleep(15 * time.Second) // the other calls may have begun a little later
+	s.redis.Restart()
+	owed.wantEnd(0, "")
+	edited.wantEnd(exit.Unavailable, "*its file has changed during an outage*\n")
+	unknown.wantEnd(exit.Unavailable, "*Redis has no record of unknown*\n")
+	s.wantFile("owed", "ran\n")
+	s.wantFile("edited", "")
+	s.wantFile("unknown", "")
 }
 
 func TestCronPassesAStopOnAndWaitsForTheCleanup(t *testing.T) {
@@ -166,6 +206,21 @@ func TestCronRerunsAJobByItsName(t *testing.T) {
 	s.wantFile("done", "input\n")
 	s.peer("a", "job", "--now", "backup", "--", "true").wantEnd(0, "")
 	s.peer("a", "job", "--now", "bakup", "--", "true").wantEnd(0, "peer job: no job named bakup has run before*\n")
+}
+
+func TestOnlyCheckAndNowHaveADefaultFile(t *testing.T) {
+	if _, err := os.Stat("/etc/peer/jobs.cron"); err == nil {
+		t.Skip("this host has the default file")
+	}
+	for args, want := range map[string]string{
+		"cron":         "FILE is missing",
+		"cron --check": "/etc/peer/jobs.cron: the file cannot be read",
+		"cron --now x": "/etc/peer/jobs.cron: the file cannot be read",
+	} {
+		if code, stdout, stderr := runInProcess(t, nil, strings.Fields(args)...); code == exit.OK || !strings.Contains(stdout+stderr, want) {
+			t.Errorf("peer %s exited with %d and printed %q, want %q", args, code, stdout+stderr, want)
+		}
+	}
 }
 
 func TestCronSaysOnATerminalThatNothingIsDue(t *testing.T) {

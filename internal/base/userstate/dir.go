@@ -1,5 +1,5 @@
 // Package userstate finds places for the files of an agent whose settings name none: a data directory
-// for each of the user's agents, and a gossip key that they all share. `peer alerts` keeps its files there too.
+// for each of the user's agents, and a gossip key that they all share. `peer alerts` and `peer cron` keep files there too.
 //
 // It uses no directory that another ordinary user controls, as HOME may be under sudo.
 package userstate
@@ -32,6 +32,22 @@ func Dir(name string) (string, error) {
 	// the caller's error names the first.
 	permitted := slices.IndexFunc(dirs, func(dir string) bool { return !isForbidden(dir) })
 	return dirs[max(permitted, 0)], nil
+}
+
+// WritableDir creates Dir(name). For a user without a writable home, such as www-data, it creates a directory that does
+// not outlast a reboot.
+func WritableDir(name string) (string, error) {
+	dir, err := Dir(name)
+	if err == nil && os.MkdirAll(dir, 0o700) == nil && !isForbidden(dir) {
+		return dir, nil
+	}
+	for _, parent := range keyDirs() {
+		dir = filepath.Join(parent, name)
+		if makePrivateDir(parent) == nil && makePrivateDir(dir) == nil {
+			return dir, nil
+		}
+	}
+	return "", errors.New("this user can write to no private directory")
 }
 
 // stateHomes returns XDG_STATE_HOME and its defaults, in order of preference.

@@ -127,3 +127,15 @@ var rawKeys = KeyFormat{
 		return [][]byte{bytes.TrimSuffix(line, []byte("\n"))}, err
 	},
 }
+
+func TestWritableDirIsTemporaryIfTheHomeCannotHoldIt(t *testing.T) {
+	home := t.TempDir()
+	name := filepath.Base(filepath.Dir(home)) // no other test has it
+	for stateHome, want := range map[string]string{home: home + "/peer/" + name, os.DevNull: filepath.Join(keyDirs()[0], name)} {
+		t.Setenv("XDG_STATE_HOME", stateHome)
+		got, err := WritableDir(name)
+		if got != want || err != nil || os.Remove(got) != nil {
+			t.Errorf("with XDG_STATE_HOME=%s, WritableDir = %q, %v; want it to create %q", stateHome, got, err, want)
+		}
+	}
+}

@@ -18,8 +18,8 @@ func (s *Store) Crontabs(ctx context.Context) (jobapi.Crontabs, error) {
 	if s == nil {
 		return jobapi.Crontabs{}, leases.NoRedisProblem()
 	}
-	state, err := s.Declared(ctx)
-	return state.CrontabsOf(s.cfg.Node), leases.Problem("", err)
+	crontabs, err := declared.ReadHost(ctx, s.ledger, s.cfg.Node)
+	return crontabs, leases.Problem("", err)
 }
 
 // DeclareCrontab replaces this host's declaration of the file id.

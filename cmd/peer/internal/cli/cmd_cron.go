@@ -22,7 +22,7 @@ import (
 func cronCommand() *cmdline.Command {
 	return &cmdline.Command{
 		Name:     "cron",
-		Synopsis: "[--check | --now NAME] FILE",
+		Synopsis: "FILE | --check [FILE] | --now NAME [FILE]",
 		Summary:  "run each job of a crontab on only one host",
 		Description: `
 FILE is a user's crontab, in which a marker names each job:
@@ -36,15 +36,18 @@ that are due, and waits for them. Each job runs on one host, as under ` + "`peer
 begins with its name. A marker takes these flags of that command: --at-most, --attempts,
 --connect-wait, --ttl, --stop-timeout, --stop-signal and --grace.
 
-A line with a mistake does not run, but the others do. The exit status is that of the first job
-that has not succeeded, or else 78 if FILE has a mistake.`,
+A line with a mistake does not run, nor do the jobs below a variable with a mistake. The exit
+status is that of the first job that has not succeeded, or else 78 if FILE has a mistake. The last
+lines of a failed run also go to syslog, with the tag peer-cron.
+
+With --check and --now, the default of FILE is ` + crontab.DefaultPath + ".",
 		Examples: `
 			# in the crontab of the jobs' user, on every host, every minute
 			peer cron /etc/peer/jobs.cron
 			# after an edit: are there mistakes, and when does each job run?
-			peer cron --check /etc/peer/jobs.cron
+			peer cron --check
 			# by hand, after you have fixed the cause of a failure
-			peer cron --now backup /etc/peer/jobs.cron`,
+			peer cron --now backup`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Timeout, exit.LockLost, exit.Refused, exit.Config, exit.Overran, exit.NotRunnable, exit.NotFound, exit.Signal},
 		Group:     groupLock,
 		Page:      "cron",
@@ -52,7 +55,7 @@ that has not succeeded, or else 78 if FILE has a mistake.`,
 			{Name: "check", Kind: cmdline.Switch, Usage: "run nothing, and print the mistakes in FILE, or else its jobs; this needs no agent"},
 			{Name: "now", Usage: "run the job `NAME` by hand, as soon as its lock is free", NotEmpty: true, Complete: completeLocks},
 		}, cronConnectionFlags()...),
-		Args: []cmdline.Arg{{Name: "FILE", Kind: cmdline.Path}},
+		Args: []cmdline.Arg{{Name: "FILE", Kind: cmdline.Path, Optional: true}},
 		Run:  action(runCron),
 	}
 }
@@ -62,22 +65,26 @@ func cronConnectionFlags() []cmdline.Flag { return append(clientFlags(), setting
 
 func runCron(inv *invocation) error {
 	minute := time.Now().Truncate(time.Minute)
-	if inv.Bool("check") && inv.IsSet("now") {
+	path := crontab.DefaultPath
+	switch {
+	case inv.Bool("check") && inv.IsSet("now"):
 		return exit.Usagef("--check runs nothing, so it does not go with --now")
+	case len(inv.Args) > 0:
+		path = inv.Args[0]
+	case !inv.Bool("check") && !inv.IsSet("now"):
+		return exit.Usagef("FILE is missing; only --check and --now have a default")
 	}
-	path := inv.Args[0]
-	markers := newMarkers(inv)
-	file := crontab.Read(path, cronHost(inv, markers))
 	if inv.Bool("check") {
-		return checkCrontab(inv, path, file)
+		return checkCrontab(inv, path, crontab.Check(path, cronHost(inv, newMarkers(inv))))
 	}
 	if err := runner.CheckSystem(inv.Name); err != nil {
 		return err
 	}
 	if inv.IsSet("now") {
-		return rerunLine(inv, path, file)
+		return rerunLine(inv, path, crontab.Read(path, cronHost(inv, newMarkers(inv))))
 	}
-	return runDueLines(inv, path, file, markers, minute)
+	call := &cron.Call{Path: path, Environ: inv.Environ, IsTyped: output.IsTerminal(inv.Stderr)}
+	return call.Run(minute, func(minute time.Time) error { return runDueLines(inv, call, minute) })
 }
 
 func checkCrontab(inv *invocation, path string, file crontab.File) error {
@@ -107,8 +114,10 @@ func checkCrontab(inv *invocation, path string, file crontab.File) error {
 	return err
 }
 
-func runDueLines(inv *invocation, path string, file crontab.File, markers markers, minute time.Time) error {
-	isTyped := output.IsTerminal(inv.Stderr)
+func runDueLines(inv *invocation, call *cron.Call, minute time.Time) error {
+	path, isTyped := call.Path, call.IsTyped
+	markers := newMarkers(inv)
+	file := crontab.Read(path, cronHost(inv, markers))
 	if isTyped || cron.ShouldMail(path, file.Mistakes, minute) {
 		for _, m := range file.Mistakes {
 			inv.Note("%s", m.In(path))
@@ -117,7 +126,7 @@ func runDueLines(inv *invocation, path string, file crontab.File, markers marker
 	var orders []cron.Order
 	for _, job := range file.Jobs {
 		if job.Schedule.StartsAt(minute) {
-			orders = append(orders, inv.orderFor(job, minute))
+			orders = append(orders, inv.orderFor(job, path, file.Version, minute))
 		}
 	}
 	if len(orders) == 0 && isTyped {
@@ -125,7 +134,7 @@ func runDueLines(inv *invocation, path string, file crontab.File, markers marker
 	}
 	declareErr := make(chan error, 1) // the jobs do not wait for the declaration
 	go func() { declareErr <- cron.Declare(inv, inv.locator.Quiet(), path, file, markers.connectWait) }()
-	err := cron.Run(orders, inv.Environ, inv.Printer)
+	err := call.RunJobs(orders)
 	if err := <-declareErr; err != nil && isTyped {
 		inv.Note("failed to tell the cluster about the jobs, so new ones are not watched yet: %v", err)
 	}
@@ -143,10 +152,11 @@ func rerunLine(inv *invocation, path string, file crontab.File) error {
 		if job.Name == name {
 			if other := cron.OtherUser(inv, inv.locator.Quiet(), name); other != "" {
 				return exit.WithCode(exit.Refused, fmt.Errorf("cron: this host runs %s as the user %s, who might be unable to change the files "+
-					"that you leave; run %s", output.Cell(name), output.Cell(other), hint.Command("sudo -Hu %s peer cron --now %s %s", other, name, path)))
+					"that you leave; run %s", output.Cell(name), output.Cell(other), cron.RerunCommand(other, name, path)))
 			}
 			p := cmdline.Process{Stdout: inv.Stdout, Stderr: inv.Stderr, Environ: inv.Environ}
-			return runOrder(inv, p, inv.orderFor(job, time.Time{}), runner.Streams{})
+			order := inv.orderFor(job, path, file.Version, time.Time{})
+			return runOrder(inv, p, order, runner.Streams{}, order.EndRunByHand)
 		}
 		names = append(names, job.Name)
 	}
@@ -161,7 +171,7 @@ func rerunLine(inv *invocation, path string, file crontab.File) error {
 }
 
 // orderFor returns the start of job at the time due, with the flags that say where its lock is.
-func (inv *invocation) orderFor(job crontab.Job, due time.Time) cron.Order {
+func (inv *invocation) orderFor(job crontab.Job, path string, version crontab.Version, due time.Time) cron.Order {
 	var flags []string
 	for _, f := range cronConnectionFlags() {
 		if inv.IsSet(f.Name) {
@@ -169,5 +179,5 @@ func (inv *invocation) orderFor(job crontab.Job, due time.Time) cron.Order {
 		}
 	}
 	job.Flags = append(flags, job.Flags...)
-	return cron.OrderFor(job, inv.Environ, due)
+	return cron.OrderFor(job, path, version, inv.Environ, due)
 }

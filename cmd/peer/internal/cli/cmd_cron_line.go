@@ -17,6 +17,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/cmdline"
 	"github.com/peerhq/peer/cmd/peer/internal/cron"
 	"github.com/peerhq/peer/cmd/peer/internal/crontab"
+	"github.com/peerhq/peer/cmd/peer/internal/job"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/app/jobs/schedule"
@@ -63,8 +64,12 @@ func orDaily(s schedule.Schedule) schedule.Schedule {
 	return s
 }
 
-// runOrder runs a line as a job.
-func runOrder(ctx context.Context, p cmdline.Process, o cron.Order, streams runner.Streams) error {
+// backgroundMargin is how long before its next time a job's background processes have been killed, so that the lock is
+// free by then.
+const backgroundMargin = 10 * time.Second
+
+// runOrder runs a line as a job. afterRun is as in job.Line.
+func runOrder(ctx context.Context, p cmdline.Process, o cron.Order, streams runner.Streams, afterRun func(failure string)) error {
 	expect, err := schedule.Parse(o.Schedule)
 	if err != nil {
 		return err
@@ -82,13 +87,15 @@ func runOrder(ctx context.Context, p cmdline.Process, o cron.Order, streams runn
 		spec.StartErr = cmp.Or(spec.StartErr, o.CheckDir())
 		spec.Streams = streams
 		spec.Streams.OpenInput = o.OpenInput()
-		options.IsLine = true
-		options.Due = o.Due
+		spec.HidesName = true
+		spec.BackgroundUntil = orDaily(expect).NextStart(time.Now()).Add(-spec.Grace - backgroundMargin)
+		options.Line = &job.Line{Due: o.Due, Rerun: o.Rerun, FileHasChanged: o.File.HasChanged, AfterRun: afterRun}
 		if o.Due.IsZero() {
 			options.ByHand = true
 			options.Attempts = 1
 		} else {
 			spec.Expect = expect
+			options.Line.StartsOver = !inv.IsSet("connect-wait")
 		}
 		return startJob(inv, spec, options)
 	})
@@ -100,7 +107,9 @@ func cronJobMain() int {
 	if output.IsTerminal(os.Stderr) {
 		p.Stderr = os.Stderr
 	}
-	return cron.Serve(func(o cron.Order, streams runner.Streams) error { return runOrder(context.Background(), p, o, streams) })
+	return cron.Serve(func(o cron.Order, out *cron.Output) error {
+		return runOrder(context.Background(), p, o, runner.Streams{OpenOutput: out.Open}, out.EndRun)
+	})
 }
 
 // markers parses the flags of a file's markers. It remembers the results, because most lines of a long file have the same.

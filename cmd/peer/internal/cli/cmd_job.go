@@ -121,7 +121,7 @@ func startJob(inv *invocation, spec *runner.Spec, options job.Options) error {
 	spec.Role = api.RoleJob
 	spec.WaitForever = options.ByHand
 	spec.TimeoutExitCode = exit.OK
-	options.IsDrained = !options.ByHand && inv.locator.HostIsDrained(inv)
+	options.GoesLast = func() bool { return !options.ByHand && inv.locator.HostGoesLast(inv) }
 	return job.Run(inv, inv.locator, spec, options)
 }
 

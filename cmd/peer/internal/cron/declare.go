@@ -1,15 +1,16 @@
 package cron
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
 	"os"
 	"os/user"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/crontab"
@@ -61,14 +62,22 @@ func Declare(ctx context.Context, connector locker.Connector, path string, file 
 		return err
 	}
 	defer store.Close()
+	if host, err := store.Crontabs(ctx); err == nil { // otherwise the declaration shows the cause
+		if job, isFound := findClash(path, file.Jobs, host); isFound {
+			declaration.Mistakes++
+			declaration.FirstMistake = cmp.Or(declaration.FirstMistake,
+				fmt.Sprintf("the job in line %d has the name of one in another file of that host, so rename one of them", job.Line))
+		}
+	}
 	return store.DeclareCrontab(ctx, fileID(path), declaration)
 }
 
+// describeMistake quotes nothing from the file, because every user of every host can read a declaration.
 func describeMistake(m crontab.Mistake) string {
-	text := output.Cell(m.Text)
 	if m.Line > 0 {
-		text = fmt.Sprintf("line %d: %s", m.Line, text)
+		return fmt.Sprintf("line %d has an error", m.Line)
 	}
+	text := output.Cell(m.Text)
 	return strings.ToValidUTF8(text[:min(len(text), declared.MaxText)], "")
 }
 
@@ -84,7 +93,7 @@ func OtherUser(ctx context.Context, connector locker.Connector, name string) (ot
 	defer store.Close()
 	list, _ := store.Crontabs(ctx)
 	for _, c := range list.Crontabs {
-		if !slices.ContainsFunc(c.Jobs, func(job jobapi.DeclaredJob) bool { return job.Name == name }) {
+		if !declares(c.Crontab, name) {
 			continue
 		}
 		if c.User == currentUser() {
@@ -96,10 +105,10 @@ func OtherUser(ctx context.Context, connector locker.Connector, name string) (ot
 }
 
 // currentUser returns the name of this process's user, or its ID if it has none. It ignores USER, which sudo may keep.
-func currentUser() string {
+var currentUser = sync.OnceValue(func() string {
 	uid := strconv.Itoa(os.Geteuid())
 	if u, err := user.LookupId(uid); err == nil {
 		return u.Username
 	}
 	return uid
-}
+})

@@ -6,13 +6,14 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"sync"
 	"time"
 
 	"github.com/peerhq/peer/cmd/peer/internal/crontab"
 	"github.com/peerhq/peer/cmd/peer/internal/environ"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
-	"github.com/peerhq/peer/cmd/peer/internal/runner"
+	"github.com/peerhq/peer/internal/base/hint"
 )
 
 // ProcessName is the name under which this program is started again for one job.
@@ -30,19 +31,36 @@ type Order struct {
 	Dir            string // empty for that of peer cron
 	Input          string
 	DiscardsOutput bool
+	MailTo         string // of the file
+
+	File  crontab.Version
+	Rerun string // the command that runs the job by hand
 }
 
-// OrderFor returns the start of job by a process with the environment caller.
-func OrderFor(job crontab.Job, caller environ.List, due time.Time) Order {
+// OrderFor returns the start of job, which is in this version of the file at path, by a process with the environment caller.
+func OrderFor(job crontab.Job, path string, version crontab.Version, caller environ.List, due time.Time) Order {
 	env := job.Environ(caller)
 	o := Order{
 		Name: job.Name, Flags: job.Flags, Schedule: job.Schedule.Cron(), Due: due,
-		Args: []string{env.Get("SHELL"), "-c", job.Command}, Environ: env, Dir: env.Get("HOME"), Input: job.Input, DiscardsOutput: job.DiscardsOutput(),
+		Args: []string{env.Get("SHELL"), "-c", job.Command}, Environ: env, Dir: env.Get("HOME"), Input: job.Input,
+		DiscardsOutput: job.DiscardsOutput(), MailTo: job.Vars.Get("MAILTO"),
+		File: version, Rerun: RerunCommand(currentUser(), job.Name, path),
 	}
 	if job.Vars.Get("HOME") == "" && o.CheckDir() != nil { // cron also runs the jobs of a user who has no home
 		o.Dir = ""
 	}
 	return o
+}
+
+// RerunCommand returns the command, in backticks, that runs the job name of the file at path as user.
+func RerunCommand(user, name, path string) string {
+	if absolute, err := filepath.Abs(path); err == nil {
+		path = absolute
+	}
+	if path == crontab.DefaultPath {
+		return hint.Command("sudo -Hu %v peer cron --now %v", user, name)
+	}
+	return hint.Command("sudo -Hu %v peer cron --now %v %s", user, name, path)
 }
 
 // Title returns how messages about the job begin.
@@ -80,23 +98,15 @@ func (o Order) OpenInput() func() (*os.File, error) {
 	}
 }
 
-// A result is how the process of a job has ended.
-type result struct {
-	Code    int
-	Message string // empty if there is nothing to tell
-	name    string
-}
-
 // Serve is the process of one job. It passes its Order and the job's output to run, and returns its exit status.
-func Serve(run func(Order, runner.Streams) error) int {
+func Serve(run func(Order, *Output) error) int {
 	var o Order
 	if err := gob.NewDecoder(os.Stdin).Decode(&o); err != nil {
 		fmt.Fprintf(os.Stderr, "peer: %s is started by `peer cron`, not by hand\n", ProcessName)
 		return exit.Usage
 	}
-	stdout, stderr := inheritedFile(3), inheritedFile(4)
 	var r result
-	if err := run(o, runner.Streams{OpenOutput: func() (*os.File, *os.File, error) { return stdout, stderr, nil }}); err != nil {
+	if err := run(o, &Output{order: o, stdout: inheritedFile(3), stderr: inheritedFile(4)}); err != nil {
 		code, isQuiet := exit.CodeOf(err)
 		r.Code = code
 		if !isQuiet {

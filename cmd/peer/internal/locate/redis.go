@@ -131,9 +131,12 @@ func (l *Locator) AgentKeyspace(ctx context.Context, timeout time.Duration) (key
 	return s.Locks.Backend.Keyspace, s.Node.Name
 }
 
-// HostIsDrained reports whether this host's agent answers, and says that the host is drained.
-func (l *Locator) HostIsDrained(ctx context.Context) bool {
-	return l.hostStatus(ctx, AgentStatusTimeout).Node.Draining
+// HostGoesLast reports whether this host leaves a job to the others at first: its agent says that it is drained, or does
+// not answer, as on a retired host. Whoever names a Redis for the command need not have an agent.
+func (l *Locator) HostGoesLast(ctx context.Context) bool {
+	node := l.hostStatus(ctx, AgentStatusTimeout).Node
+	lacksAgent := node.Name == "" && !l.hasExplicitRedis()
+	return node.Draining || lacksAgent
 }
 
 // hostStatus returns the brief status of this host's agent, or the zero value if it does not answer. Any local

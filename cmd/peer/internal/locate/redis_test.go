@@ -50,3 +50,25 @@ func TestDirectLocksUseTheNameOfTheAgent(t *testing.T) {
 		})
 	}
 }
+
+func TestHostWithoutAnAgentGoesLastUnlessItsRedisIsNamed(t *testing.T) {
+	agent := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(api.Status{Node: api.StatusNode{Name: "web-1"}})
+	}))
+	defer agent.Close()
+	noAgent := "PEER_HTTP_ADDR=unix://" + t.TempDir() + "/none"
+	for _, tt := range []struct {
+		env  environ.List
+		want bool
+	}{
+		{environ.List{"PEER_HTTP_ADDR=" + agent.URL}, false},
+		{environ.List{noAgent}, true},
+		{environ.List{noAgent, "PEER_REDIS_URL=redis://redis.invalid"}, false},
+	} {
+		l := Locator{ConfigFile: os.DevNull, Out: &output.Printer{Stderr: io.Discard}, Environ: tt.env}
+		if got := l.HostGoesLast(t.Context()); got != tt.want {
+			t.Errorf("with %q, HostGoesLast = %v, want %v", tt.env, got, tt.want)
+		}
+	}
+}

@@ -19,8 +19,7 @@ func (l redisLocker) Crontabs(ctx context.Context) (jobapi.Crontabs, error) {
 	if err != nil {
 		return jobapi.Crontabs{}, err
 	}
-	state, err := new(declared.Reader).Read(ctx, jobs.Ledger(l.client))
-	return state.CrontabsOf(node), err
+	return declared.ReadHost(ctx, jobs.Ledger(l.client), node)
 }
 
 func (a agentLocker) DeclareCrontab(ctx context.Context, id string, crontab jobapi.Crontab) error {

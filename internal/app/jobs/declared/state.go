@@ -37,17 +37,6 @@ func (s State) isCalled(host ledger.CrontabHost) bool {
 	return s.index.Now.Sub(host.Last) <= ledger.CrontabGap
 }
 
-// CrontabsOf returns what node has declared.
-func (s State) CrontabsOf(node string) jobapi.Crontabs {
-	out := jobapi.Crontabs{Crontabs: []jobapi.Crontab{}}
-	for _, host := range s.index.Hosts {
-		if t := s.texts[host.Digest]; t != nil && host.Node == node {
-			out.Crontabs = append(out.Crontabs, t.crontab())
-		}
-	}
-	return out
-}
-
 // Has reports whether the last declaration of any file has the job name.
 func (s State) Has(name string) bool {
 	return slices.ContainsFunc(s.index.Hosts, func(host ledger.CrontabHost) bool {

@@ -2,6 +2,7 @@ package jobapi
 
 import (
 	"context"
+	"time"
 
 	"github.com/peerhq/peer/agent/api"
 )
@@ -30,7 +31,15 @@ type DeclaredJob struct {
 
 // Crontabs answers GET /v1/crontabs.
 type Crontabs struct {
-	Crontabs []Crontab `json:"crontabs"` // the last declaration of each file on this agent's host
+	Crontabs []CalledCrontab `json:"crontabs"` // the last declaration of each file on this agent's host
+	Now      time.Time       `json:"now"`      // by the Redis server's clock
+}
+
+// CalledCrontab is a Crontab that has been declared.
+type CalledCrontab struct {
+	Crontab
+	ID     string    `json:"id"`     // as in its PUT
+	Called time.Time `json:"called"` // when it was last declared, by the Redis server's clock
 }
 
 // Crontabs returns what the agent's host has declared.
