@@ -178,14 +178,14 @@ var mistakeCases = []struct{ text, want string }{
 	{"DB=shop\nDB='scratch\nB=1\n# peer: a\n@daily psql\nDB=x", "f:4: the value of DB|f:7: the job does not run, because it may need DB; correct line 4"},
 	{"export A=1\nB=\r2\nA=1\n# peer: a\n@daily true\nB=2", "f:3: a crontab has no|f:4: the line contains a carriage|f:7: the job does not run, because it may need B"},
 	{"CRON_TZ=Mars/Base\n# peer: a\n@daily true\nCRON_TZ=UTC", `f:3: the time zone "Mars/Base" is unknown|f:5: the job does not run, because it may need CRON_TZ`},
-	{"# peer: a\n@daily find /backup -delete \\\n  -mtime +30", `f:4: the line ends in a backslash|f:5: the schedule does not`},
+	{"# peer: a\n@daily find /backup -delete \\\n  -mtime +30", `f:4: the line ends in a backslash|f:5: "-mtime" is no valid`},
 	{"# peer: a\n@daily clean \\ \nKEEP=30 now\n# peer: b\n@daily true\nKEEP=1", "f:4: the line ends in a backslash|f:5: KEEP may be|f:7: the job does not run"},
 	{"# peer: a\n@daily clean\n--keep 30", "f:4: the job does not run, because the next line may be a part of it|f:5: "},
 	{"# peer: a\n@daily clean\n2>/dev/null 1>&2", "f:4: the job does not run|f:5: "},
 	{"# peer: a\n@daily curl -d\n@body.json host", "f:4: the job does not run|f:5: "},
 	{"@dialy true", `f:3: "@dialy" is none of`},
 	{"61 */2 * * * true", `f:3: "61" is no valid minute`},
-	{"\nstray words", "f:4: the schedule does not"},
+	{"\nstray words", `f:4: "stray" is no valid minute`},
 }
 
 func wantRemarks(t *testing.T, text string, got []Mistake, want string) {
