@@ -127,7 +127,7 @@ func TestCronPrintsAClashOfNamesButNotTheMoveFromPeerJob(t *testing.T) {
 	s.wantFile("first", "old\n")
 	s.wantFile("second", "new\n")
 	s.cron("c", "# peer: second\n* * * * * other\n").wantEnd(exit.Timeout,
-		"peer: cron: second: COMMAND did not run, because another command on b has taken the name second; *`sudo -Hu * peer cron --now second */c.cron`\n")
+		"peer: cron: second: COMMAND did not run, because another command on b has taken the name second; *`peer cron --now second */c.cron` as the user *\n")
 }
 
 func TestCronTellsAnOutageOnceForAllJobs(t *testing.T) {

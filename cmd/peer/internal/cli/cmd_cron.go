@@ -15,6 +15,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/cmd/peer/internal/runner"
 	"github.com/peerhq/peer/internal/app/describe"
+	"github.com/peerhq/peer/internal/app/jobs/declared"
 	"github.com/peerhq/peer/internal/base/hint"
 	"github.com/peerhq/peer/internal/base/spell"
 )
@@ -40,7 +41,7 @@ A line with a mistake does not run, nor do the jobs below a variable with a mist
 status is that of the first job that has not succeeded, or else 78 if FILE has a mistake. The last
 lines of a failed run also go to syslog, with the tag peer-cron.
 
-With --check and --now, the default of FILE is ` + crontab.DefaultPath + ".",
+With --check and --now, the default of FILE is ` + declared.DefaultPath + ".",
 		Examples: `
 			# in the crontab of the jobs' user, on every host, every minute
 			peer cron /etc/peer/jobs.cron
@@ -65,7 +66,7 @@ func cronConnectionFlags() []cmdline.Flag { return append(clientFlags(), setting
 
 func runCron(inv *invocation) error {
 	minute := time.Now().Truncate(time.Minute)
-	path := crontab.DefaultPath
+	path := declared.DefaultPath
 	switch {
 	case inv.Bool("check") && inv.IsSet("now"):
 		return exit.Usagef("--check runs nothing, so it does not go with --now")
@@ -152,7 +153,7 @@ func rerunLine(inv *invocation, path string, file crontab.File) error {
 		if job.Name == name {
 			if other := cron.OtherUser(inv, inv.locator.Quiet(), name); other != "" {
 				return exit.WithCode(exit.Refused, fmt.Errorf("cron: this host runs %s as the user %s, who might be unable to change the files "+
-					"that you leave; run %s", output.Cell(name), output.Cell(other), cron.RerunCommand(other, name, path)))
+					"that you leave; run `%s %s`", output.Cell(name), output.Cell(other), hint.Line("sudo -Hu %v", other), cron.RerunLine(name, path)))
 			}
 			p := cmdline.Process{Stdout: inv.Stdout, Stderr: inv.Stderr, Environ: inv.Environ}
 			order := inv.orderFor(job, path, file.Version, time.Time{})

@@ -3,7 +3,6 @@ package cron
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
 	"os"
 	"os/user"
@@ -33,7 +32,7 @@ type declarations interface {
 // fileID names the file at path without revealing the path.
 func fileID(path string) string {
 	absolute, _ := filepath.Abs(path) // without a working directory, the file cannot be read either
-	return fmt.Sprintf("%.16x", sha256.Sum256([]byte(absolute)))
+	return declared.FileID(absolute)
 }
 
 // Declare tells the cluster which jobs and mistakes this host finds in the file at path. connectWait returns the

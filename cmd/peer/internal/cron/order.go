@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/crontab"
 	"github.com/peerhq/peer/cmd/peer/internal/environ"
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
+	"github.com/peerhq/peer/internal/app/jobs/declared"
 	"github.com/peerhq/peer/internal/base/hint"
 )
 
@@ -34,7 +35,7 @@ type Order struct {
 	MailTo         string // of the file
 
 	File  crontab.Version
-	Rerun string // the command that runs the job by hand
+	Rerun string // as in job.Line
 }
 
 // OrderFor returns the start of job, which is in this version of the file at path, by a process with the environment caller.
@@ -44,7 +45,7 @@ func OrderFor(job crontab.Job, path string, version crontab.Version, caller envi
 		Name: job.Name, Flags: job.Flags, Schedule: job.Schedule.Cron(), Due: due,
 		Args: []string{env.Get("SHELL"), "-c", job.Command}, Environ: env, Dir: env.Get("HOME"), Input: job.Input,
 		DiscardsOutput: job.DiscardsOutput(), MailTo: job.Vars.Get("MAILTO"),
-		File: version, Rerun: RerunCommand(currentUser(), job.Name, path),
+		File: version, Rerun: fmt.Sprintf("`%s` as the user %s", RerunLine(job.Name, path), currentUser()),
 	}
 	if job.Vars.Get("HOME") == "" && o.CheckDir() != nil { // cron also runs the jobs of a user who has no home
 		o.Dir = ""
@@ -52,15 +53,15 @@ func OrderFor(job crontab.Job, path string, version crontab.Version, caller envi
 	return o
 }
 
-// RerunCommand returns the command, in backticks, that runs the job name of the file at path as user.
-func RerunCommand(user, name, path string) string {
+// RerunLine returns the command line that runs the job name of the file at path by hand.
+func RerunLine(name, path string) string {
 	if absolute, err := filepath.Abs(path); err == nil {
 		path = absolute
 	}
-	if path == crontab.DefaultPath {
-		return hint.Command("sudo -Hu %v peer cron --now %v", user, name)
+	if path == declared.DefaultPath {
+		return hint.Line("peer cron --now %v", name)
 	}
-	return hint.Command("sudo -Hu %v peer cron --now %v %s", user, name, path)
+	return hint.Line("peer cron --now %v %s", name, path)
 }
 
 // Title returns how messages about the job begin.

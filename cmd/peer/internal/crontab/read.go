@@ -14,9 +14,6 @@ import (
 	"github.com/peerhq/peer/internal/base/textfile"
 )
 
-// DefaultPath is where the manual installs the file.
-const DefaultPath = "/etc/peer/jobs.cron"
-
 // A file that lacks its end may be half copied, and half a command can do harm. It counts as complete once it has not
 // changed for settleTime, because some editors and templates write no final newline.
 const (

@@ -13,7 +13,6 @@ import (
 // A text is a parsed declaration. It is immutable.
 type text struct {
 	header jobapi.Crontab // without its Jobs
-	lines  []*job         // in the order of the file
 	jobs   []*job         // those whose schedule this host can read, sorted by name
 }
 
@@ -22,16 +21,6 @@ type job struct {
 	jobapi.DeclaredJob
 	schedule   schedule.Schedule
 	isReadable bool
-}
-
-// crontab returns t as it was declared.
-func (t *text) crontab() jobapi.Crontab {
-	crontab := t.header
-	crontab.Jobs = make([]jobapi.DeclaredJob, len(t.lines))
-	for i, j := range t.lines {
-		crontab.Jobs[i] = j.DeclaredJob
-	}
-	return crontab
 }
 
 // job returns the job called name, or nil. t may be nil.
@@ -83,10 +72,10 @@ func (p parser) parse(encoded string) *text {
 		if p.jobs[declared] == nil {
 			p.jobs[declared] = p.parseJob(declared)
 		}
-		t.lines = append(t.lines, p.jobs[declared])
+		t.jobs = append(t.jobs, p.jobs[declared])
 	}
 	t.header.Jobs = nil
-	t.jobs = slices.DeleteFunc(slices.Clone(t.lines), func(j *job) bool { return !j.isReadable })
+	t.jobs = slices.DeleteFunc(t.jobs, func(j *job) bool { return !j.isReadable })
 	slices.SortStableFunc(t.jobs, func(a, b *job) int { return cmp.Compare(a.Name, b.Name) })
 	t.jobs = slices.CompactFunc(t.jobs, func(a, b *job) bool { return a.Name == b.Name })
 	return t
