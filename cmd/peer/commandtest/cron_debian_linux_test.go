@@ -61,7 +61,7 @@ func TestAwkwardLinesDoWhatTheyDoUnderDebiansCron(t *testing.T) {
 		return fmt.Sprintf("%s %s >>%s/log 2>&1; touch %[3]s/%s.done\n", fields, cronCall(t, dir, runner), dir, runner)
 	}
 	startPrivateCron(t, dir+"/syslog", "MAILTO=\"\"\n"+call("debian")+crontabOf("cron"))
-	startBusyBoxCrond(t, call("busybox"))
+	startBusyBoxCrond(t, "SHELL=/bin/sh\n"+call("busybox")) // its default is the login shell
 	read := func(name string) string {
 		text, err := os.ReadFile(filepath.Join(dir, name))
 		return fmt.Sprintf("%q, exists: %v", text, err == nil)
