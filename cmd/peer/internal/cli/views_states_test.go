@@ -191,6 +191,7 @@ func TestCommandsAndPageAgreeInEveryState(t *testing.T) {
 			s := newStage(w, func(c *agent.Config) { c.Redis.MajorityOf = 3 })
 			defer s.locks.Close()
 			s.finish("job-paused", job, time.Minute, 0, 0)
+			s.Sleep(time.Second) // Redis counts milliseconds, so a run of the same instant may seem to follow the failover
 			replication.Promote()
 			if _, err := s.agent.Acquire(s.Context(), "demo", api.LockOptions{}); err == nil { // begins the term
 				s.Fatal("the new primary granted a lock at once")
