@@ -64,7 +64,6 @@ omits its own timestamps unless it logs in JSON.`,
 			# with locks
 			PEER_REDIS_URL=redis://:secret@10.0.0.9:6379 peer agent --config /etc/peer/peer.yaml`,
 		ExitCodes: []int{exit.Config, exit.Signal},
-		Group:     groupRun,
 		Page:      "configuration",
 		Flags:     settingFlags(),
 		Run:       action(runAgent),

@@ -23,9 +23,8 @@ fingerprints. After ` + "`--`" + ` it completes the command that you want to run
 			peer completion zsh >~/.zsh/completions/_peer
 			# fish
 			peer completion fish >~/.config/fish/completions/peer.fish`,
-		Group: groupSetup,
-		Page:  "install",
-		Args:  []cmdline.Arg{{Name: "bash|zsh|fish", Complete: cmdline.FixedCompleter("bash", "zsh", "fish")}},
+		Page: "install",
+		Args: []cmdline.Arg{{Name: "bash|zsh|fish", Complete: cmdline.FixedCompleter("bash", "zsh", "fish")}},
 		Run: action(func(inv *invocation) error {
 			s, ok := packaging.Completion[inv.Args[0]]
 			if !ok {

@@ -28,8 +28,7 @@ func configCommand() *cmdline.Command {
 		Description: `
 Checks or shows an agent's settings, or creates a settings file. validate and show read
 flags, environment variables and files in the same way as ` + "`peer agent`" + `.`,
-		Group: groupSetup,
-		Page:  "configuration",
+		Page: "configuration",
 		Subcommands: []*cmdline.Command{
 			{
 				Name:          "validate",

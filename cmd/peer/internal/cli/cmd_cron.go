@@ -50,7 +50,6 @@ With --check and --now, the default of FILE is ` + declared.DefaultPath + ".",
 			# by hand, after you have fixed the cause of a failure
 			peer cron --now backup`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Timeout, exit.LockLost, exit.Refused, exit.Config, exit.Overran, exit.NotRunnable, exit.NotFound, exit.Signal},
-		Group:     groupLock,
 		Page:      "cron",
 		Flags: append([]cmdline.Flag{
 			{Name: "check", Kind: cmdline.Switch, Usage: "run nothing, and print the mistakes in FILE, or else its jobs; this needs no agent"},

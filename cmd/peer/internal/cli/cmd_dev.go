@@ -64,7 +64,6 @@ the status page, with ` + "`peer shards`" + ` or with ` + "`peer history`" + `.`
 			peer history dev-job
 			peer lock demo -- sleep 5   # not on Windows`,
 		ExitCodes: []int{exit.Config, exit.Signal},
-		Group:     groupRun,
 		Page:      "start",
 		Flags: []cmdline.Flag{
 			{Name: "nodes", Kind: cmdline.Int, Usage: "run `N` agents (default 3)", Default: 3},

@@ -57,7 +57,6 @@ codes of the problems.`,
 			# test the connection between this host and n2
 			peer doctor -o template='{{.code}} {{.about}}' n2`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
-		Group:     groupCluster,
 		Page:      "troubleshooting",
 		Flags:     append(clientFlags(outputFlag()), settingFlags("config")...),
 		Args:      []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeMembers}},

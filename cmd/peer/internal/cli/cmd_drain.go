@@ -58,7 +58,6 @@ command fails. It needs Linux.`,
 			  curl -fsS -m 2 --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:8080/healthz &&
 			  peer undrain --service web`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Timeout, exit.Refused},
-		Group:     groupCluster,
 		Page:      "discovery",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: completeLocalServices},
@@ -150,7 +149,6 @@ command lists the services that stay drained, and says if something else keeps t
 service out of rotation.`,
 		Examples:  "\n\t\t\tpeer undrain\n\t\t\tpeer undrain --service web",
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
-		Group:     groupCluster,
 		Page:      "discovery",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "service", Usage: "only the service `NAME` of this host", Complete: completeLocalServices},

@@ -62,7 +62,6 @@ except with --service; shards always need one.`,
 			# move a shard whose worker hangs for 30s; shard i listens on port 9000 + i
 			peer elect --shards 12 --check http://127.0.0.1:9000/healthz --failover-after 30s mail -- worker`,
 		ExitCodes: []int{exit.LockLost, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
-		Group:     groupLock,
 		Page:      "leaders",
 		RunsChild: true,
 		Flags: append(clientFlags(

@@ -45,7 +45,6 @@ because it restarted, an event called reset marks each gap.`,
 			# append new events to a file, even if the agent has restarted
 			peer events --since "$(tail -n1 log | jq -r '"\(.instance).\(.seq)"')" --no-follow -o jsonl >>log`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Signal},
-		Group:     groupCluster,
 		Page:      "discovery",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "since", Usage: "begin after the event `ID`: SEQ or INSTANCE.SEQ; 0 starts with the oldest available event"},

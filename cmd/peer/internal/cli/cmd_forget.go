@@ -31,7 +31,6 @@ Without this command the cluster forgets a member 72 hours after it failed or le
 			# after a scale-down
 			peer forget --failed`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
-		Group:     groupCluster,
 		Page:      "membership",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "failed", Kind: cmdline.Switch, Usage: "all members that are failed, left or unseen"},

@@ -57,7 +57,6 @@ still steps down.`,
 			# to a specific standby
 			peer handover --to web-2 scheduler`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Timeout, exit.Refused, exit.Config, exit.Signal},
-		Group:     groupLock,
 		Page:      "leaders",
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "to", Usage: "make `MEMBER` the leader", NotEmpty: true, Complete: completeMembers},

@@ -43,7 +43,6 @@ binary.`,
 			# stop a rollout whose workers crash
 			peer health --election mail`,
 		ExitCodes: []int{exit.Negative},
-		Group:     groupCluster,
 		Page:      "kubernetes",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "ready", Kind: cmdline.Switch, Usage: "ask whether the agent is ready for work"},

@@ -21,8 +21,7 @@ func helpCommand() *cmdline.Command {
 		Summary:       "list the manual's topics, or show help on a command or topic",
 		Description: "Lists all commands and topics, or prints the help on one of them. `peer COMMAND --help` is the same.\n" +
 			"Any other word lists the sections of the manual that mention it, and a warning's code is explained.\n`peer man` writes it all as man pages.",
-		Group: groupSetup,
-		Args:  []cmdline.Arg{{Name: "COMMAND | TOPIC", Optional: true, Complete: completeHelpSubjects}, {Optional: true, Repeats: true, Complete: completeHelpSubjects}},
+		Args: []cmdline.Arg{{Name: "COMMAND | TOPIC", Optional: true, Complete: completeHelpSubjects}, {Optional: true, Repeats: true, Complete: completeHelpSubjects}},
 		Run: action(func(inv *invocation) error {
 			if len(inv.Args) == 0 {
 				return inv.PrintBody([]byte(overviewWithTopics()))

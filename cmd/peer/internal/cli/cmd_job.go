@@ -51,7 +51,6 @@ the quotes it runs on every host. For failed and missed runs, see ` + "`peer hel
 			# by hand, after you have fixed the cause of a failure
 			peer job --now backup -- ./backup.sh`,
 		ExitCodes:   []int{exit.Unavailable, exit.Timeout, exit.LockLost, exit.Refused, exit.Config, exit.Overran, exit.NotRunnable, exit.NotFound, exit.Signal},
-		Group:       groupLock,
 		Page:        "scheduling",
 		RunsChild:   true,
 		Flags:       jobFlags(),

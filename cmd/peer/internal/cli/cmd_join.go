@@ -23,7 +23,6 @@ also makes the agent keep trying.`,
 			peer join 10.0.0.7
 			peer join peer-1.example.net:7946 peer-2.example.net:7946`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused},
-		Group:     groupCluster,
 		Page:      "membership",
 		Flags:     clientFlags(),
 		Args:      []cmdline.Arg{{Name: "HOST[:PORT]", Repeats: true}},

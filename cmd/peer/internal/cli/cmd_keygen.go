@@ -33,7 +33,6 @@ key changes.`,
 			peer keygen -o gossip.key
 			# as root, on a host with the package, which creates that directory
 			peer keygen -o /var/lib/peer/gossip.key`,
-		Group: groupSetup,
 		Page:  "keys",
 		Flags: []cmdline.Flag{{Name: "output", Kind: cmdline.Path, Alias: "o", Usage: "write the key to the new `FILE`; - is standard output"}},
 		Run: action(func(inv *invocation) error {

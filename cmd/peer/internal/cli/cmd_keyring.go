@@ -31,7 +31,6 @@ their fingerprints; the keys themselves are never shown.`,
 			# a new key for all members; the old one stays valid for three days
 			peer keyring rotate`,
 		ExitCodes:   []int{exit.Negative, exit.Unavailable, exit.Refused},
-		Group:       groupSetup,
 		Page:        "keys",
 		Subcommands: []*cmdline.Command{keyringListCommand(), keyringRotateCommand(), keyringInstallCommand(), keyringUseCommand(), keyringRemoveCommand()},
 	}

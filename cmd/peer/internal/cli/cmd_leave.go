@@ -27,7 +27,6 @@ until the clients release them or the locks expire.`,
 		Examples: `
 			peer leave`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused},
-		Group:     groupCluster,
 		Page:      "membership",
 		Flags:     clientFlags(),
 		Run:       action(runLeave),

@@ -40,7 +40,6 @@ agent holds the lock for you. For scheduled jobs, use ` + "`peer job`.",
 			# a shell command that uses the fencing token
 			peer lock report -- sh -c 'make report && upload --fence "$PEER_LOCK_FENCE"'`,
 		ExitCodes: []int{exit.Unavailable, exit.Timeout, exit.LockLost, exit.Refused, exit.Config, exit.Overran, exit.NotRunnable, exit.NotFound, exit.Signal},
-		Group:     groupLock,
 		Page:      "locking",
 		RunsChild: true,
 		Flags:     append(contentionFlags(), lockFlags(lockDefaults{ttl: lockclient.DefaultTTL})...),

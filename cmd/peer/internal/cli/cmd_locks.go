@@ -53,7 +53,6 @@ With -o json it prints the body of GET /v1/locks (or /v1/locks/NAME), unchanged.
 			# is a deployment running? (exit code 2: no)
 			peer locks deploy`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused, exit.Config},
-		Group:     groupLock,
 		Page:      "locking",
 		Flags:     append(clientFlags(outputFlag()), settingFlags("redis.url")...),
 		Args:      []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeLocks}},

@@ -25,7 +25,6 @@ reload.`,
 			# enable debug logging for ten minutes
 			peer log-level --for 10m debug`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused},
-		Group:     groupRun,
 		Page:      "troubleshooting",
 		Flags:     clientFlags(cmdline.Flag{Name: "for", Kind: cmdline.Duration, Usage: "revert to the configured level after `DURATION`"}),
 		Args:      []cmdline.Arg{{Name: "trace|debug|info|warn|error", Complete: completeLogLevels}},

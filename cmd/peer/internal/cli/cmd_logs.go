@@ -28,7 +28,6 @@ The newest 800 lines are complete. Before those, frequent lines give way to rare
 		Examples: `
 			peer logs -f --level warn`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused, exit.Signal},
-		Group:     groupRun,
 		Page:      "troubleshooting",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "follow", Kind: cmdline.Switch, Alias: "f", Usage: "keep printing new lines"},

@@ -22,9 +22,8 @@ Writes man pages for peer, for each command (peer-COMMAND) and for each topic of
 			peer man ~/.local/share/man
 			# read one without installing anything
 			peer man | man -l -`,
-		Group: groupSetup,
-		Page:  "install",
-		Args:  []cmdline.Arg{{Name: "DIR", Kind: cmdline.Path, Optional: true}},
+		Page: "install",
+		Args: []cmdline.Arg{{Name: "DIR", Kind: cmdline.Path, Optional: true}},
 		Run: action(func(inv *invocation) error {
 			if len(inv.Args) == 0 || inv.Args[0] == "-" {
 				_, err := inv.Stdout.Write(overviewPage())

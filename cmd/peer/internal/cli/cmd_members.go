@@ -42,7 +42,6 @@ unchanged.`,
 			# the addresses of all web hosts in one rack, for a script
 			peer members --state alive --tag role=web --tag rack=r1 -o template='{{.addr}}'`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
-		Group:     groupCluster,
 		Page:      "membership",
 		Flags: clientFlags(
 			cmdline.Flag{

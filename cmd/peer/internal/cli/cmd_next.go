@@ -55,7 +55,6 @@ With -o json it prints the body of GET /v1/next, unchanged.`,
 			# why is web-3 never selected?
 			peer next --explain web`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
-		Group:     groupCluster,
 		Page:      "balancing",
 		Flags: clientFlags(
 			cmdline.Flag{Name: "policy", Usage: "choose by `POLICY` (default: round robin)", Complete: completePolicies},

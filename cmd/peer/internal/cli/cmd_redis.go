@@ -39,7 +39,6 @@ edit no files and install nothing. You can interrupt them, and run them again.`,
 			peer redis switch --until-safe`,
 		ExitCodes:      redisExitCodes,
 		HandlesSecrets: true,
-		Group:          groupSetup,
 		Page:           "redis",
 		Subcommands:    []*cmdline.Command{redisSetupCommand(), redisSwitchCommand(), redisPasswordCommand()},
 	}

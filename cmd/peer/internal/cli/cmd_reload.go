@@ -28,7 +28,6 @@ If a setting is invalid nothing changes, and the command prints its file, line a
 		Examples: `
 			peer config validate && peer reload`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused, exit.Config},
-		Group:     groupRun,
 		Page:      "configuration",
 		Flags:     clientFlags(outputFlag()),
 		Run:       action(runReload),

@@ -28,7 +28,6 @@ NAME may contain * and ?. With -o json it prints the body of GET /v1/members, un
 			# the nearest member, for a script
 			peer rtt -o name | head -1`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
-		Group:     groupCluster,
 		Page:      "network",
 		Flags:     clientFlags(outputFlag()),
 		Args:      []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeMembers}},

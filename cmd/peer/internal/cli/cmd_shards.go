@@ -49,7 +49,6 @@ With -o json it prints the body of GET /v1/shards (or /v1/shards/NAME), unchange
 			# which host owns which shard?
 			peer shards jobs`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
-		Group:     groupLock,
 		Page:      "leaders",
 		Flags:     clientFlags(outputFlag()),
 		Args:      []cmdline.Arg{{Name: "NAME", Optional: true, Complete: completeElections}},

@@ -30,7 +30,6 @@ configuration. To undo a change, set the tag to its configured value.`,
 			# which members have the tag?
 			peer members --tag rack=r2`,
 		ExitCodes: []int{exit.Unavailable, exit.Refused},
-		Group:     groupCluster,
 		Page:      "discovery",
 		Flags:     clientFlags(outputFlag()),
 		Run: action(func(inv *invocation) error {

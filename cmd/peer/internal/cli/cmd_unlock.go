@@ -39,7 +39,6 @@ if no agent runs on this host, peer connects to Redis directly.`,
 			peer locks deploy
 			peer unlock --force deploy`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused, exit.Config},
-		Group:     groupLock,
 		Page:      "locking",
 		Flags: append(clientFlags(
 			cmdline.Flag{Name: "force", Kind: cmdline.Switch, Usage: "confirm that you want this"},

@@ -75,7 +75,6 @@ func versionCommand() *cmdline.Command {
 		Description: "Prints the version, the commit and the Go release that this binary was built from.",
 		Examples: `
 			peer version -o json`,
-		Group: groupSetup,
 		Page:  "upgrading",
 		Flags: []cmdline.Flag{outputFlag()},
 		Run: action(func(inv *invocation) error {

@@ -47,7 +47,6 @@ SIGINT, SIGTERM and SIGHUP are forwarded to a running COMMAND, and end the watch
 			peer watch web -- sh -c 'jq -r ".instances[].addr" >web.new && mv web.new web.list'`,
 		ExitCodes:     []int{exit.Unavailable, exit.LockLost, exit.Refused, exit.Config, exit.NotRunnable, exit.NotFound, exit.Signal},
 		ChildExitHelp: "with --once, COMMAND's exit code",
-		Group:         groupCluster,
 		Page:          "discovery",
 		RunsChild:     true,
 		Flags: append(clientFlags(

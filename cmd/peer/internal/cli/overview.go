@@ -23,9 +23,6 @@ var commandGroups = []struct {
 	{"Set-up", []string{"config", "keygen", "keyring", "redis", "completion", "man", "version", "help"}},
 }
 
-// The values of cmdline.Command.Group, which nothing reads now that commandGroups exists.
-const groupRun, groupCluster, groupLock, groupSetup = "", "", "", ""
-
 // overview returns the text of `peer --help`.
 func overview() string {
 	var b strings.Builder

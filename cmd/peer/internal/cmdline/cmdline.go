@@ -35,7 +35,6 @@ type Command struct {
 	Examples      string // one per line, each after an optional comment line
 	ExitCodes     []int  // the exit codes besides 0, 1 and 64
 	ChildExitHelp string // overrides the help's line about the child's exit code
-	Group         string // the heading under which the overview lists the command
 	Page          string // the page of the manual that has the rest; a subcommand has its parent's by default
 	Flags         []Flag
 	Args          []Arg
