@@ -88,6 +88,9 @@ func TestIntroDocsRun(t *testing.T) {
 				output.WriteString(follow(t, lan, s))
 			}
 			checkBasicJob(t, lan)
+			if want := "12 tasks sent: 0 lost, 0 applied twice"; !strings.Contains(output.String(), want) {
+				t.Errorf("the example did not print %q", want)
+			}
 			checkClientPrograms(t, output.String())
 			checkGoProgram(t, lan, readText(t, "cmd/peer/examples/embedded/main.go"))
 		})
@@ -173,8 +176,8 @@ func checkBasicJob(t *testing.T, lan *lan) {
 }
 
 // varying matches what differs between two runs: durations, a round trip time that is not known
-// yet, process IDs, and the time of a job's next run.
-var varying = regexp.MustCompile(`\b(\d[\d.]*(µs|ms|s|m))+\b|\B-\B|pid \d+|\b(Mon|Tue|Wed|Thu|Fri|Sat|Sun) \d\d:\d\d\b`)
+// yet, and process IDs.
+var varying = regexp.MustCompile(`\b(\d[\d.]*(µs|ms|s|m))+\b|\B-\B|pid \d+`)
 
 func stableOutput(output string) string {
 	return strings.Join(strings.Fields(varying.ReplaceAllString(output, "_")), " ")
