@@ -27,10 +27,14 @@ func syntaxOf(command string) string {
 	return masked
 }
 
-// inForeground drops a final &, so that the work is the job and its status counts.
+// setsid matches the command with which a line starts a daemon.
+var setsid = regexp.MustCompile(`(^|[\s;&|(/])setsid\s`)
+
+// inForeground drops a final &, so that the work is the job and its status counts. A daemon keeps its &, because the job
+// would otherwise wait for it.
 func inForeground(command string) string {
 	syntax := syntaxOf(command)
-	if !finalAmpersand.MatchString(syntax) {
+	if !finalAmpersand.MatchString(syntax) || setsid.MatchString(syntax) {
 		return command
 	}
 	return command[:strings.LastIndexByte(syntax, '&')]
