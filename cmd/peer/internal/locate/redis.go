@@ -132,11 +132,15 @@ func (l *Locator) AgentKeyspace(ctx context.Context, timeout time.Duration) (key
 }
 
 // HostGoesLast reports whether this host leaves a job to the others at first: its agent says that it is drained, or does
-// not answer, as on a retired host. Whoever names a Redis for the command need not have an agent.
+// not answer although only the configuration file names a Redis, as on a retired host. Whoever names a Redis for the
+// command need not have an agent, and a job that locks through the agent cannot start without it.
 func (l *Locator) HostGoesLast(ctx context.Context) bool {
 	node := l.hostStatus(ctx, AgentStatusTimeout).Node
-	lacksAgent := node.Name == "" && !l.hasExplicitRedis()
-	return node.Draining || lacksAgent
+	if node.Name != "" || l.hasExplicitRedis() || l.HasExplicitAgent() {
+		return node.Draining
+	}
+	settings, _ := l.LockSettings() // Redis reports an error
+	return settings.Redis.URL != ""
 }
 
 // hostStatus returns the brief status of this host's agent, or the zero value if it does not answer. Any local

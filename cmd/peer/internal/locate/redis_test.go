@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/alicebob/miniredis/v2"
@@ -13,6 +14,7 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/environ"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -57,18 +59,25 @@ func TestHostWithoutAnAgentGoesLastUnlessItsRedisIsNamed(t *testing.T) {
 		_ = json.NewEncoder(w).Encode(api.Status{Node: api.StatusNode{Name: "web-1"}})
 	}))
 	defer agent.Close()
-	noAgent := "PEER_HTTP_ADDR=unix://" + t.TempDir() + "/none"
-	for _, tt := range []struct {
-		env  environ.List
-		want bool
+	noAgent := "http: {socket: " + filepath.Join(testenv.ShortDir(t), "none") + "}\n"
+	const redis = "redis: {url: redis://redis.invalid}\n"
+	for name, tt := range map[string]struct {
+		config string
+		env    environ.List
+		want   bool
 	}{
-		{environ.List{"PEER_HTTP_ADDR=" + agent.URL}, false},
-		{environ.List{noAgent}, true},
-		{environ.List{noAgent, "PEER_REDIS_URL=redis://redis.invalid"}, false},
+		"the agent answers":            {redis, environ.List{"PEER_HTTP_ADDR=" + agent.URL}, false},
+		"a retired host":               {noAgent + redis, nil, true},
+		"its Redis is named":           {noAgent + redis, environ.List{"PEER_REDIS_URL=redis://redis.invalid"}, false},
+		"it locks over TCP, as in dev": {noAgent, nil, false},
 	} {
-		l := Locator{ConfigFile: os.DevNull, Out: &output.Printer{Stderr: io.Discard}, Environ: tt.env}
+		config := filepath.Join(t.TempDir(), "peer.yaml")
+		if err := os.WriteFile(config, []byte(tt.config), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		l := Locator{ConfigFile: config, Out: &output.Printer{Stderr: io.Discard}, Environ: tt.env}
 		if got := l.HostGoesLast(t.Context()); got != tt.want {
-			t.Errorf("with %q, HostGoesLast = %v, want %v", tt.env, got, tt.want)
+			t.Errorf("%s: HostGoesLast = %v, want %v", name, got, tt.want)
 		}
 	}
 }
