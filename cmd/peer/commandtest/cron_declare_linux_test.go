@@ -10,6 +10,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/exit"
 	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -26,9 +27,13 @@ func TestCronDeclaresItsJobsAndErrorsDirectlyAndThroughTheAgent(t *testing.T) {
 	wantPeer(t, a, exit.OK, "suspended backup", "suspend", "backup")
 
 	s.cron("a", notDue()+"0 3 * * PGPASSWORD=s3cret dump\n", "--addr", "unix://"+a.Socket()).wantEnd(exit.Config, "*a.cron:4: *s3cret*\n")
-	if _, status, _ := runInProcess(t, []string{"PEER_HTTP_ADDR=unix://" + a.Socket()}, "status", "-o", "json"); strings.Contains(status, "s3cret") || !strings.Contains(status, "line 4") {
-		t.Errorf("the status is %s, want the line's number but not its text", status)
-	}
+	testenv.Eventually(t, "the status has the line's number", func() bool { // it does not wait long for a slow Redis
+		_, status, _ := runInProcess(t, []string{"PEER_HTTP_ADDR=unix://" + a.Socket()}, "status", "-o", "json")
+		if strings.Contains(status, "s3cret") {
+			t.Fatalf("the status is %s, want it without the line's text", status)
+		}
+		return strings.Contains(status, "line 4")
+	})
 	wantPeer(t, a, exit.Negative, "has errors on a, so some jobs do not run there", "alerts")
 	s.cron("a", notDue(), "--now", "backup").wantEnd(1, "")
 	wantPeer(t, a, exit.Negative, "`peer cron --now backup FILE`", "alerts", "-o", "json")
