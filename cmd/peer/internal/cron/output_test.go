@@ -149,7 +149,8 @@ func TestStalledSyslogDoesNotBlockTheJob(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	for _ = conn.SetDeadline(time.Now().Add(100 * time.Millisecond)); err == nil; {
+	_ = conn.SetDeadline(time.Now().Add(100 * time.Millisecond))
+	for err == nil {
 		_, err = fmt.Fprint(conn, "x")
 	}
 	s.run(Order{Name: "dump"}, strings.Repeat("x\n", 50), "ended with status 1")
