@@ -1,7 +1,7 @@
 """One caller of a busy lock, through the agent. ../lock/busy.go runs several.
 
-For each line "MILLISECONDS" of its input, it takes the lock for that long. It then prints how often it has had the lock,
-and its longest wait in milliseconds.
+For each line "MILLISECONDS" of its input, it takes the lock for that long. It then prints how often it has had the
+lock, and its longest wait in milliseconds.
 """
 
 import sys
