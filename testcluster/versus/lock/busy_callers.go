@@ -24,13 +24,24 @@ type busyCaller func(d time.Duration) (tally, error)
 // callerOf returns a caller that uses locked, which calls its argument under the lock.
 func callerOf(locked func(f func()) error) busyCaller {
 	return func(d time.Duration) (t tally, err error) {
-		for end := time.Now().Add(d); err == nil && time.Now().Before(end); t.locks++ {
+		for end := time.Now().Add(d); err == nil && time.Now().Before(end); {
 			asked := time.Now()
-			err = locked(func() { t.longestWait = max(t.longestWait, time.Since(asked).Seconds()*1000) })
+			recordWait := func() { t.longestWait = max(t.longestWait, time.Since(asked).Seconds()*1000) }
+			err = locked(func() {
+				t.locks++
+				recordWait()
+			})
+			if errors.Is(err, context.DeadlineExceeded) {
+				recordWait()
+				err = nil
+			}
 		}
 		return t, err
 	}
 }
+
+// libraryWait ends the wait of a library that has missed a release, as rueidislock does after a slow response.
+const libraryWait = 3 * time.Second
 
 // libraryCaller returns a caller with connections of its own to Redis.
 func libraryCaller(ctx context.Context, open func(string, time.Duration) (client, error), addr string) (busyCaller, error) {
@@ -40,6 +51,8 @@ func libraryCaller(ctx context.Context, open func(string, time.Duration) (client
 	}
 	context.AfterFunc(ctx, c.close)
 	return callerOf(func(f func()) error {
+		ctx, cancel := context.WithTimeout(ctx, libraryWait)
+		defer cancel()
 		h, err := c.lock(ctx, "busy")
 		if err != nil {
 			return err
