@@ -3,6 +3,7 @@ package robustness
 import (
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"syscall"
@@ -128,7 +129,12 @@ func (c *cluster) wrongView() string {
 	for _, h := range c.hosts {
 		// An agent that was frozen, or starved on a busy machine, is right to report that it has stalled.
 		out, err := h.Peer("doctor", "-o", "name").CombinedOutput()
-		if findings := strings.Fields(string(out)); err != nil && !slices.Equal(slices.Compact(findings), []string{"stalled"}) {
+		findings := strings.Fields(string(out))
+		isUnexpected := func(code string) bool {
+			isMixedOnPurpose := code == "version" && os.Getenv("PEER_TEST_OLD_HOSTS") != ""
+			return code != "stalled" && !isMixedOnPurpose
+		}
+		if err != nil && (len(findings) == 0 || slices.ContainsFunc(findings, isUnexpected)) {
 			out, _ = h.Peer("doctor").CombinedOutput()
 			return fmt.Sprintf("the doctor of %s finds %v:\n%s", h.Name, findings, out)
 		}
