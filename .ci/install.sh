@@ -80,7 +80,7 @@ install_programs() {
 	from_conda peer-ci-ruff "ruff=$ruff_version"
 	drop_outdated peer-ci-node nodejs=26
 	command -v node >/dev/null || from_conda peer-ci-node nodejs=26 # Debian's is too old
-	from_npm peer-ci-eslint eslint@10.17 @eslint/js@10.0 globals@17 typescript@7.1 @types/node@26 @types/express@5.0
+	from_npm peer-ci-eslint eslint@10.18 @eslint/js@10.0 globals@17 typescript@7.1 @types/node@26 @types/express@5.0
 	[ "$1" = full ] || return 0
 	from_debian /usr/share/doc/postgresql:postgresql mariadbd:mariadb-server supervisord:supervisor cron:cron logger:bsdutils php:php-cli \
 		/usr/share/doc/php-curl:php-curl /usr/share/doc/python3-psycopg2:python3-psycopg2 /usr/share/doc/python3-pymysql:python3-pymysql
