@@ -10,12 +10,13 @@ import (
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/lockclient"
+	"github.com/peerhq/peer/lockclient/internal/lease"
 	"github.com/peerhq/peer/lockclient/internal/locktest"
 )
 
 // The tests in this file take Sentinel's part, so that they decide the order of all events.
 
-// outlastingTTL is longer than any of these tests, and so is the time until a first renewal.
+// outlastingTTL is longer than any of these tests, and so is the time until a scheduled renewal.
 const outlastingTTL = 10 * time.Minute
 
 // singleHolderLocks are the two kinds of lock with different scripts, each with room for one holder.
@@ -65,13 +66,14 @@ func TestMajorityCountsNoUnconfirmedWrite(t *testing.T) {
 		locktest.Hold(t, client, "resumable", lockclient.Resumable(secret)).Abandon()
 
 		d.net.Isolate(a.Host)
+		// The answer to an earlier, confirmed renewal may still be on its way, and move a deadline up to here.
+		latest := time.Now().Add(lease.SafeDuration(outlastingTTL))
 		kept := make(chan error, 1)
 		go func() { kept <- job.AtLeast(time.Hour) }()
 		for name, l := range held {
-			deadline := l.Deadline()
 			wantNoMajority(t, "Renew of a "+name, l.Renew(t.Context()))
-			if !l.Deadline().Equal(deadline) {
-				t.Errorf("an unconfirmed renewal moved the deadline of a %s by %v", name, l.Deadline().Sub(deadline))
+			if l.Deadline().After(latest) {
+				t.Errorf("an unconfirmed renewal moved the deadline of a %s %v past the last confirmed one", name, l.Deadline().Sub(latest))
 			}
 			_, err := client.TryAcquire(t.Context(), "free "+name, singleHolderLocks[name]...)
 			wantNoMajority(t, "TryAcquire of a free "+name, err)
