@@ -172,10 +172,8 @@ func TestGrayFailureEjectsInstanceOnAllHostsUntilItRecovers(t *testing.T) {
 			slow.WithoutRace(t) // the loopback run covers this code with -race
 			testcluster.Virtual(t, scenario)
 		})
-		t.Run(name+"/loopback", func(t *testing.T) {
-			t.Parallel()
-			testcluster.Loopback(t, scenario)
-		})
+		// Not parallel: with the race detector, the callers of one cluster keep a core busy.
+		t.Run(name+"/loopback", func(t *testing.T) { testcluster.Loopback(t, scenario) })
 	}
 }
 
