@@ -15,8 +15,8 @@ func passCommand() *cmdline.Command {
 		Description: `
 Reports that the service NAME, or the instance with that id, is healthy. With --warning or
 --critical it reports that state instead. The report is valid for the ttl with which the
-service was registered. After the agent restarts, the service is critical until its next
-report.`,
+service was registered. A report outlasts a restart of the agent. On Linux, a healthy one
+does not outlast a reboot.`,
 		Examples:  "\n\t\t\tpeer services pass batch\n\t\t\tpeer services pass batch --warning --output 'queue is long'",
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
 		Flags: clientFlags(
