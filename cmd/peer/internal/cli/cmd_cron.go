@@ -115,7 +115,8 @@ func checkCrontab(inv *invocation, path string, file crontab.File) error {
 }
 
 func runDueLines(inv *invocation, call *cron.Call, minute time.Time) error {
-	path, isTyped := call.Path, call.IsTyped
+	path := call.Path
+	isTyped := call.IsTyped
 	markers := newMarkers(inv)
 	file := crontab.Read(path, cronHost(inv, markers))
 	if isTyped || cron.ShouldMail(path, file.Mistakes, minute) {

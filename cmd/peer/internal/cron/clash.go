@@ -38,7 +38,8 @@ func findClash(path string, jobs []crontab.Job, host jobapi.Crontabs) (clash cro
 		}
 		foundAt[other.ID] = cmp.Or(before[other.ID], firstCommon)
 		if called.After(foundAt[other.ID]) {
-			clash, isFound = jobs[i], true
+			clash = jobs[i]
+			isFound = true
 		}
 	}
 	if len(before)+len(foundAt) > 0 {
