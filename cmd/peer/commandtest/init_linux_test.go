@@ -45,8 +45,11 @@ func TestPID1ReapsOrphansAndExitsOnTERM(t *testing.T) {
 			one := childrenOf(p.Process.Pid)[0]
 			own := len(childrenOf(one))
 
-			// Leave orphans in the namespace, as a `docker exec` shell might.
-			if out, err := exec.Command("nsenter", "--pid", "--target", fmt.Sprint(one), "sh", "-c", "sleep 0.1 & sleep 0.1 &").CombinedOutput(); err != nil {
+			// Leave orphans in the namespace, as a `docker exec` shell might. They need a session of their own: in the
+			// tests' process group, their exit makes the kernel resume the servers that other tests have frozen.
+			shell := exec.Command("nsenter", "--pid", "--target", fmt.Sprint(one), "sh", "-c", "sleep 0.1 & sleep 0.1 &")
+			shell.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+			if out, err := shell.CombinedOutput(); err != nil {
 				t.Fatal(err, string(out))
 			}
 			testenv.Eventually(t, "the orphans are reaped", func() bool { return len(childrenOf(one)) == own })
