@@ -85,6 +85,10 @@ func TestTenThousandReleasedLocksLeaveNoLastingKey(t *testing.T) {
 	w := locktest.Env{T: t, Redis: testredis.Start(t), TTL: time.Minute}
 	c, admin := w.Client("a"), w.Admin()
 	testenv.Eventually(t, "the floor exists", func() bool { return admin.Exists(t.Context(), floorKey).Val() == 1 })
+	// A new client takes this test lock, perhaps before the floor exists. The next grant shortens its counter's life.
+	if err := lockOnce(t.Context(), c, "peer doctor"); err != nil {
+		t.Fatal(err)
+	}
 	var callers sync.WaitGroup
 	for caller := range 50 {
 		callers.Go(func() {
