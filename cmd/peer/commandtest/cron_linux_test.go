@@ -154,7 +154,8 @@ func TestDailyJobStartsLateAfterAnOutage(t *testing.T) {
 		putFile(t, s.home, name, "")
 	}
 	s.redis.Shutdown()
-	daily = minuteWith(20 * time.Second).UTC().Format("4 15 * * *")
+	// A run by hand in the scheduled minute would take the place of the scheduled run, so wait for the next.
+	daily = minuteWith(time.Minute).UTC().Format("4 15 * * *")
 	owed, edited, unknown := s.cron("a", file("owed", "")).start(), s.cron("b", file("edited", "")).start(), s.cron("c", file("unknown", "")).start()
 	punctual := s.cron("d", file("punctual", "--connect-wait 2m")).start()
 	<-punctual.ended
