@@ -241,7 +241,11 @@ func TestNodeClientWorksUnderPM2(t *testing.T) {
 		h.env = append(h.env, "START="+regexp.MustCompile(`(?m)^    pm2 (start .*)`).FindStringSubmatch(page)[1])
 		respond := regexp.MustCompile(`response\.end\(.*?\)`)
 		h.write("server.cjs", respond.ReplaceAllString(nodePagePrograms()["server.cjs"], "setTimeout(() => $0, 1000)"))
-		h.runIsolated(`node reload.mjs "$0"`, h.toolPath("pm2"))
+		h.agent.end(syscall.SIGTERM) // its check could not reach the server in the namespace
+		h.env = append(h.env, "PEER="+testenv.Binary(h), "PEER_CONFIG="+os.DevNull)
+		h.runIsolated(`PEER_HTTP_ADDR=none "$PEER" agent --bind=127.0.0.1:7946 --socket="$PWD/peer.sock" --data-dir="$PWD/inner" &
+			until "$PEER" health --ready; do sleep 0.1; done
+			node reload.mjs "$0"`, h.toolPath("pm2"))
 	})
 }
 

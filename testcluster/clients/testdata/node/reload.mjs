@@ -15,7 +15,9 @@ const pm2 = (line) => promisify(execFile)(process.argv[2], line.split(" "));
 
 await pm2(process.env.START);
 const watch = agent.watchInstances("web");
-assert.equal((await watch.next()).value.length, 1);
+let instances = [];
+while (instances.length === 0) instances = (await watch.next()).value; // until its first check has passed
+assert.equal(instances.length, 1);
 const change = watch.next();
 
 const workers = new Set();
