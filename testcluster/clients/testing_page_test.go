@@ -114,7 +114,7 @@ func TestFixturesKeepTestsAwayFromTheRealAgent(t *testing.T) {
 			h.Errorf("with a broken peer dev: %v, want a failure that shows the cause:\n%s", err, out)
 		}
 		// Every agent tests Redis and records its term when it starts.
-		ownKeys := []string{"peer:{peer doctor}:f", "peer:term", "peer:term:notes"}
+		ownKeys := []string{"peer:{peer doctor}:f", "peer:term", "peer:term:notes", "peer:term:fence"}
 		for key := range strings.Lines(h.tellRedis("KEYS", "*")) {
 			if key = strings.TrimSpace(key); !slices.Contains(ownKeys, key) {
 				h.Errorf("the real Redis has the key %q, want only those of its agent", key)
