@@ -30,9 +30,9 @@ func TestFileWithoutItsEndIsReadOnceItHasSettled(t *testing.T) {
 			var copying sync.WaitGroup
 			defer copying.Wait()
 			copying.Go(func() {
-				for i, text := range c.versions {
+				for _, text := range c.versions {
 					writeAt(t, path, text, time.Now())
-					time.Sleep(time.Second - time.Duration(i)*time.Millisecond) // never at the instant of a read
+					time.Sleep(time.Second - time.Millisecond) // never at the instant of a read
 				}
 			})
 			synctest.Wait()
