@@ -122,7 +122,7 @@ func TestAdviceForAFailedLineNamesItsLogAndNeedsNoFileAtTheDefaultPath(t *testin
 		if err != nil {
 			w.Fatal(err)
 		}
-		want := "`journalctl -t peer-cron` on a shows its last lines; to repeat it, run `peer cron --now backup` as the user shop on a;"
+		want := "its output is in cron's mail or in `journalctl -t peer-cron` on a; to repeat it, run `peer cron --now backup` as the user shop on a;"
 		if problems := w.Status(n).Verdict.Problems; !strings.Contains(fmt.Sprint(problems), want) {
 			w.Errorf("the problems = %v, want the fix %q", problems, want)
 		}

@@ -28,7 +28,7 @@ func (s Snapshot) adviseFailed(n Name) string {
 	isUndeclared := s.isUndeclared(n)
 	output := "its output is in cron's mail or in the log of " + node
 	if len(n.Periods) > 0 || isUndeclared {
-		output = "`journalctl -t peer-cron` on " + node + " shows its last lines"
+		output = "its output is in cron's mail or in `journalctl -t peer-cron` on " + node
 	}
 	repeat := "to repeat it, run " + s.rerun(n, failed.Node)
 	if isUndeclared {
