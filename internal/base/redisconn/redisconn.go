@@ -25,8 +25,9 @@ type Settings struct {
 }
 
 // Options returns the addresses, credentials and TLS configuration that s describes. It loads s.Files,
-// but leaves their contents there, because they may change while a client runs.
-func (s Settings) Options() (*redis.UniversalOptions, error) {
+// but leaves their contents there, because they may change while a client runs. It is no method, because
+// then every user of Settings would reach go-redis's clients; see lockclient/connection.go.
+func Options(s Settings) (*redis.UniversalOptions, error) {
 	opt, err := ParseURL(s.URL)
 	switch {
 	case err != nil:
@@ -47,6 +48,15 @@ func (s Settings) Options() (*redis.UniversalOptions, error) {
 		opt.Username = s.Username
 	}
 	return opt, s.Files.Load(opt.TLSConfig != nil)
+}
+
+// ListsSentinels reports whether url is valid, and names its primary through Sentinels. Inlined, it would make
+// its callers reach go-redis's clients.
+//
+//go:noinline
+func ListsSentinels(url string) bool {
+	opt, err := ParseURL(url)
+	return err == nil && opt.MasterName != ""
 }
 
 // HasACLUsers reports whether opt logs in to Redis or to the Sentinels as another user than the default.

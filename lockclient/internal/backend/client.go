@@ -15,7 +15,7 @@ import (
 
 // clientOptions returns the options for go-redis from cfg's URL, and reads cfg's files.
 func clientOptions(cfg Config) (*redis.UniversalOptions, error) {
-	opt, err := redisconn.Settings{URL: cfg.URL, Username: cfg.Username, ServerName: cfg.ServerName, TLS: cfg.TLS, Files: cfg.Files}.Options()
+	opt, err := redisconn.Options(redisconn.Settings{URL: cfg.URL, Username: cfg.Username, ServerName: cfg.ServerName, TLS: cfg.TLS, Files: cfg.Files})
 	if err != nil {
 		return nil, err
 	}
@@ -67,8 +67,7 @@ func UsesSentinels(rdb redis.UniversalClient, raw string) bool {
 		client, ok := inner.(*redis.Client)
 		return ok && client.Options().Addr == failoverAddr
 	}
-	opt, err := redisconn.ParseURL(raw)
-	return err == nil && opt.MasterName != ""
+	return redisconn.ListsSentinels(raw)
 }
 
 // UsesTLS reports whether url is valid and asks for TLS.

@@ -76,7 +76,7 @@ The command does not set up TLS or ACL users, and needs Redis 6.2 or later on po
 		ExitCodes: redisExitCodes,
 		Flags:     redisFlags(cmdline.Flag{Name: "adopt", Kind: cmdline.Switch, Usage: "take over a Redis that has data or clients, as the primary"}),
 		Run: action(func(inv *invocation) error {
-			return runRedisAdmin(inv, "", func(ctx context.Context, admin *redisadmin.Admin) (redisadmin.Result, error) {
+			return runRedisAdmin(inv, "", func(ctx context.Context, admin redisadmin.Admin) (redisadmin.Result, error) {
 				return admin.Setup(ctx, inv.Bool("adopt"))
 			})
 		}),
@@ -106,7 +106,7 @@ PEER_REDIS_USERNAME, PEER_REDIS_PASSWORD_FILE and PEER_REDIS_SENTINEL_PASSWORD_F
 		ExitCodes: redisExitCodes,
 		Flags:     redisFlags(cmdline.Flag{Name: "until-safe", Kind: cmdline.Switch, Usage: "first wait until locks would keep working without this host"}),
 		Run: action(func(inv *invocation) error {
-			return runRedisAdmin(inv, "", func(ctx context.Context, admin *redisadmin.Admin) (redisadmin.Result, error) {
+			return runRedisAdmin(inv, "", func(ctx context.Context, admin redisadmin.Admin) (redisadmin.Result, error) {
 				return admin.Switch(ctx, inv.Bool("until-safe"))
 			})
 		}),
@@ -141,7 +141,7 @@ func runRedisPassword(inv *invocation) error {
 		return exit.Usagef("pass either --add FILE or --finish")
 	}
 	if file == "" {
-		return runRedisAdmin(inv, "", func(ctx context.Context, admin *redisadmin.Admin) (redisadmin.Result, error) {
+		return runRedisAdmin(inv, "", func(ctx context.Context, admin redisadmin.Admin) (redisadmin.Result, error) {
 			return admin.FinishPassword(ctx)
 		})
 	}
@@ -153,13 +153,13 @@ func runRedisPassword(inv *invocation) error {
 		return exit.WithCode(exit.Config, fmt.Errorf("read the file of --add: %w", err))
 	}
 	next := "Now copy " + file + " over the Redis password files of every host, and run `peer redis password --finish`."
-	return runRedisAdmin(inv, next, func(ctx context.Context, admin *redisadmin.Admin) (redisadmin.Result, error) {
+	return runRedisAdmin(inv, next, func(ctx context.Context, admin redisadmin.Admin) (redisadmin.Result, error) {
 		return admin.AddPassword(ctx, password, file)
 	})
 }
 
 // runRedisAdmin runs one of the commands, and prints its result. nextStep may be empty.
-func runRedisAdmin(inv *invocation, nextStep string, run func(context.Context, *redisadmin.Admin) (redisadmin.Result, error)) error {
+func runRedisAdmin(inv *invocation, nextStep string, run func(context.Context, redisadmin.Admin) (redisadmin.Result, error)) error {
 	format, err := inv.outputFormat()
 	if err != nil {
 		return err

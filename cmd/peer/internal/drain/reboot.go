@@ -54,7 +54,7 @@ func (w *Waiter) leaveRedis(ctx context.Context, readRedis func() (redisadmin.Co
 	return err
 }
 
-func (w *Waiter) redisAdmin(readRedis func() (redisadmin.Config, error)) (*redisadmin.Admin, error) {
+func (w *Waiter) redisAdmin(readRedis func() (redisadmin.Config, error)) (redisadmin.Admin, error) {
 	cfg, err := readRedis()
 	if err != nil {
 		return nil, err

@@ -30,9 +30,7 @@ var (
 // directReleaseTimeout bounds a release that does not go through the agent. Where the primary can be
 // switched, it outlasts the pause of writes, because exiting would drop the release.
 func directReleaseTimeout(cfg lockclient.Config) time.Duration {
-	opt, err := redisconn.ParseURL(cfg.URL)
-	hasSentinels := err == nil && opt.MasterName != ""
-	if hasSentinels || cfg.MajorityOf > 1 {
+	if redisconn.ListsSentinels(cfg.URL) || cfg.MajorityOf > 1 {
 		return max(ReleaseTimeout, restart.ReleaseWindow)
 	}
 	return ReleaseTimeout

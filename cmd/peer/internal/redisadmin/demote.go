@@ -6,7 +6,7 @@ import (
 )
 
 // completeSwitch demotes former, which an interrupted switch has left as a second primary.
-func (a *Admin) completeSwitch(ctx context.Context, former, successor node) (warnings []string, err error) {
+func (a *admin) completeSwitch(ctx context.Context, former, successor node) (warnings []string, err error) {
 	old, warnings, err := a.demoteAt(ctx, former, successor.addr)
 	// A primary that has restarted since it was replaced has another ID, and no switch is to blame for its writes.
 	if err == nil && successor.info["master_replid2"] == old.info["master_replid"] {
@@ -20,7 +20,7 @@ func (a *Admin) completeSwitch(ctx context.Context, former, successor node) (war
 
 // demoteAt makes n a replica of primary, and returns n as it was last seen as a primary. It tries twice,
 // because another run that demotes n at the same time drops all clients once.
-func (a *Admin) demoteAt(ctx context.Context, n node, primary string) (old node, warnings []string, err error) {
+func (a *admin) demoteAt(ctx context.Context, n node, primary string) (old node, warnings []string, err error) {
 	ctx = context.WithoutCancel(ctx)
 	if warnings, err = a.demote(ctx, &n, primary); err != nil {
 		warnings, err = a.demote(ctx, &n, primary)
@@ -29,7 +29,7 @@ func (a *Admin) demoteAt(ctx context.Context, n node, primary string) (old node,
 }
 
 // demote updates n and makes it a replica of primary. Only then does it drop the clients, and end the pause.
-func (a *Admin) demote(ctx context.Context, n *node, primary string) (warnings []string, err error) {
+func (a *admin) demote(ctx context.Context, n *node, primary string) (warnings []string, err error) {
 	server, err := a.connectTo(ctx, *n)
 	if err != nil {
 		return nil, err

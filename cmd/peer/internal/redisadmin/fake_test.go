@@ -50,13 +50,13 @@ func infoReply(format string, args ...any) string {
 }
 
 // admin returns an Admin on host a of the hosts a, b and c.
-func (f *fakeNetwork) admin() *Admin {
+func (f *fakeNetwork) admin() *admin {
 	f.began = time.Now()
 	lookup := func(_ context.Context, _, host string) ([]netip.Addr, error) {
 		ip, err := netip.ParseAddr(host)
 		return []netip.Addr{ip}, err
 	}
-	return &Admin{
+	return &admin{
 		cfg: Config{
 			Wait: time.Minute, LocalIPs: []netip.Addr{netip.MustParseAddr("10.0.0.1")}, Lookup: lookup, Dial: f.dial,
 			OnChange: func(Change) {}, OnWait: func(string) {},

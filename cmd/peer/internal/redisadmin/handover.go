@@ -43,7 +43,7 @@ var (
 
 // A handover is one attempt to have a Sentinel replace the primary.
 type handover struct {
-	*Admin
+	*admin
 	replication                  // the latest state before the failover
 	server, leader *redis.Client // connected to the primary and to the Sentinel
 	sentinels      []node        // all that named the primary before the handover
@@ -55,8 +55,8 @@ type handover struct {
 // handOver has the first of sentinels replace primary. SENTINEL FAILOVER alone would lose locks, because the old
 // primary keeps accepting writes. So its writes are paused until it has become a replica. If the pause runs out
 // first, the safeguards take its place.
-func (a *Admin) handOver(ctx context.Context, primary node, sentinels []node) (warnings []string, err error) {
-	h := handover{Admin: a, primary: primary, sentinel: sentinels[0], sentinels: sentinels}
+func (a *admin) handOver(ctx context.Context, primary node, sentinels []node) (warnings []string, err error) {
+	h := handover{admin: a, primary: primary, sentinel: sentinels[0], sentinels: sentinels}
 	if h.server, err = a.connectTo(ctx, primary); err != nil {
 		return nil, err
 	}
@@ -136,7 +136,7 @@ func (h *handover) responsiveReplicas() []string {
 	return slices.DeleteFunc(slices.Collect(maps.Keys(h.replicas)), func(addr string) bool { return !h.hasAnswered(addr) })
 }
 
-func (a *Admin) connectTo(ctx context.Context, n node) (*redis.Client, error) {
+func (a *admin) connectTo(ctx context.Context, n node) (*redis.Client, error) {
 	rdb, err := a.connect(ctx, n.endpoint)
 	if err != nil {
 		return nil, exit.WithCode(exit.Unavailable, fmt.Errorf("connect to %s: %w", n.label, err))

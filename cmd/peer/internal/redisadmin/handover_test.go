@@ -44,7 +44,7 @@ type fakeCluster struct {
 
 const isDown = "down"
 
-func (c *fakeCluster) start() *Admin {
+func (c *fakeCluster) start() *admin {
 	c.reply = c.answer
 	c.isPromoted = c.isPromotedAlready
 	c.pingPeriod = cmp.Or(c.pingPeriod, "10")

@@ -96,7 +96,7 @@ func (c *cluster) twice(h *host, args ...string) {
 	wg.Wait()
 }
 
-type operation func(context.Context, *redisadmin.Admin) (redisadmin.Result, error)
+type operation func(context.Context, redisadmin.Admin) (redisadmin.Result, error)
 
 // stepThrough runs op on h again and again, and interrupts it after its first change. It calls between
 // after each interruption, and returns the number of changes.

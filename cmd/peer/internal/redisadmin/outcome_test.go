@@ -55,7 +55,7 @@ func TestPauseLastsUntilNoSentinelIsAboutToReplaceThePrimary(t *testing.T) {
 }
 
 func TestStoppedSwitchRequestsNoFailover(t *testing.T) {
-	h := handover{Admin: &Admin{}, pauseBegan: time.Now().Add(-maxPause)}
+	h := handover{admin: &admin{}, pauseBegan: time.Now().Add(-maxPause)}
 	if err := h.requestFailover(t.Context()); err == nil || h.hasRequested {
 		t.Errorf("requestFailover after the pause = %v, want an error and no request", err)
 	}

@@ -13,7 +13,7 @@ import (
 
 // AddPassword makes every server and Sentinel accept password too, and use it towards the others. source
 // names the password's file in messages.
-func (a *Admin) AddPassword(ctx context.Context, password, source string) (Result, error) {
+func (a *admin) AddPassword(ctx context.Context, password, source string) (Result, error) {
 	if err := checkPassword(source, password); err != nil {
 		return Result{Changes: []Change{}}, err
 	}
@@ -22,9 +22,9 @@ func (a *Admin) AddPassword(ctx context.Context, password, source string) (Resul
 }
 
 // FinishPassword makes every server and Sentinel accept only the configured password.
-func (a *Admin) FinishPassword(ctx context.Context) (Result, error) { return a.changePassword(ctx) }
+func (a *admin) FinishPassword(ctx context.Context) (Result, error) { return a.changePassword(ctx) }
 
-func (a *Admin) changePassword(ctx context.Context) (Result, error) {
+func (a *admin) changePassword(ctx context.Context) (Result, error) {
 	// An earlier change by hand may have left the hosts with different passwords.
 	known := slices.DeleteFunc([]string{a.want.newPassword, a.want.password, a.want.sentinelPassword}, func(p string) bool { return p == "" })
 	sc := scope{servers: knownReplicaAddrs, passwords: known, inspect: readSettings}

@@ -24,7 +24,7 @@ const (
 
 // A run is the progress of one command.
 type run struct {
-	*Admin
+	*admin
 	result         Result
 	deadline       time.Time
 	lastMade       map[string]time.Time // by server and summary of the change
@@ -37,8 +37,8 @@ type finalError struct{ error }
 func (e finalError) Unwrap() error { return e.error }
 
 // reconcile carries out plans until one has nothing left to do.
-func (a *Admin) reconcile(ctx context.Context, nextPlan func(done []Change) plan) (Result, error) {
-	r := run{Admin: a, result: Result{Changes: []Change{}}, deadline: time.Now().Add(a.cfg.Wait), lastMade: map[string]time.Time{}}
+func (a *admin) reconcile(ctx context.Context, nextPlan func(done []Change) plan) (Result, error) {
+	r := run{admin: a, result: Result{Changes: []Change{}}, deadline: time.Now().Add(a.cfg.Wait), lastMade: map[string]time.Time{}}
 	var lastWait waitError
 	failures := 0
 	for {
@@ -81,7 +81,7 @@ func (a *Admin) reconcile(ctx context.Context, nextPlan func(done []Change) plan
 // preview ends a dry run.
 func (r *run) preview(p plan) (Result, error) {
 	for _, c := range p.changes {
-		r.record(c)
+		r.record(c.Change)
 	}
 	r.result.Waiting = p.wait
 	r.result.Warnings = p.warnings
@@ -100,7 +100,7 @@ func (r *run) step(ctx context.Context, p plan) (isDone bool, err error) {
 		return false, waitError(p.wait)
 	}
 	for _, n := range p.mustSave {
-		if err := r.sendChange(ctx, Change{Server: n.label, target: n}); err != nil {
+		if err := r.sendChange(ctx, plannedChange{Server: n.label, target: n}); err != nil {
 			return false, err
 		}
 		if n.hidesFailedSaves() && n.statConfig() == nil {
@@ -111,7 +111,7 @@ func (r *run) step(ctx context.Context, p plan) (isDone bool, err error) {
 }
 
 // makeChange makes the change c, unless it has just done so.
-func (r *run) makeChange(ctx context.Context, c Change) error {
+func (r *run) makeChange(ctx context.Context, c plannedChange) error {
 	id := c.Server + ": " + c.Summary
 	previous, isRepeat := r.lastMade[id]
 	mayRepeat := time.Since(previous) >= repeatInterval && time.Now().Before(r.deadline)
@@ -121,16 +121,16 @@ func (r *run) makeChange(ctx context.Context, c Change) error {
 	err := r.apply(ctx, c)
 	if err == nil || errors.Is(err, errLostWrites) {
 		r.lastMade[id] = time.Now()
-		r.record(c)
+		r.record(c.Change)
 	}
 	return err
 }
 
-func (r *run) apply(ctx context.Context, c Change) error {
+func (r *run) apply(ctx context.Context, c plannedChange) error {
 	if c.apply == nil {
 		return r.sendChange(ctx, c)
 	}
-	warnings, err := c.apply(ctx, r.Admin)
+	warnings, err := c.apply(ctx, r.admin)
 	r.changeWarnings = append(r.changeWarnings, warnings...)
 	if _, isWait := errors.AsType[waitError](err); err == nil || isWait {
 		return err
@@ -145,7 +145,7 @@ func (r *run) record(c Change) {
 }
 
 // sendChange has the target of c save its settings, and sends the commands of c only if that works.
-func (a *Admin) sendChange(ctx context.Context, c Change) error {
+func (a *admin) sendChange(ctx context.Context, c plannedChange) error {
 	rdb, err := a.connect(ctx, c.target.endpoint)
 	if err != nil {
 		return exit.WithCode(exit.Unavailable, fmt.Errorf("connect to %s: %w", c.Server, err))

@@ -20,8 +20,8 @@ import (
 func TestReconcileLooksAgainAfterAFailureThatMayPass(t *testing.T) {
 	errReset := errors.New("connection reset by peer")
 	silent := plan{err: exit.WithCode(exit.Unavailable, errReset)}
-	change := plan{changes: []Change{{target: node{endpoint: endpoint{addr: "10.0.0.1:6379"}}}}}
-	handover := plan{changes: []Change{{apply: func(context.Context, *Admin) ([]string, error) { return nil, errReset }}}}
+	change := plan{changes: []plannedChange{{target: node{endpoint: endpoint{addr: "10.0.0.1:6379"}}}}}
+	handover := plan{changes: []plannedChange{{apply: func(context.Context, *admin) ([]string, error) { return nil, errReset }}}}
 	for name, c := range map[string]struct {
 		plans []plan // all of them must be used, and no more
 		want  error
@@ -36,7 +36,7 @@ func TestReconcileLooksAgainAfterAFailureThatMayPass(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				dial := func(context.Context, string, string) (net.Conn, error) { return nil, errReset }
-				a := &Admin{cfg: Config{Dial: dial}, opt: &redis.UniversalOptions{}}
+				a := &admin{cfg: Config{Dial: dial}, opt: &redis.UniversalOptions{}}
 				used := 0
 				_, err := a.reconcile(t.Context(), func([]Change) plan {
 					used++

@@ -41,8 +41,18 @@ type Config struct {
 	OnWait   func(reason string) // called whenever the command begins to wait for something else
 }
 
-// An Admin runs one command.
-type Admin struct {
+// An Admin runs one command. It is an interface so that its users do not reach go-redis's clients, which would add
+// seconds to their builds; see lockclient/connection.go.
+type Admin interface {
+	Setup(ctx context.Context, adopt bool) (Result, error)
+	Switch(ctx context.Context, untilSafe bool) (Result, error)
+	Recover(ctx context.Context, pauseBegan time.Time) (Result, error)
+	AddPassword(ctx context.Context, password, source string) (Result, error)
+	FinishPassword(ctx context.Context) (Result, error)
+	IsOneOfSeveralHosts(ctx context.Context) bool
+}
+
+type admin struct {
 	cfg  Config
 	opt  *redis.UniversalOptions
 	want goal
@@ -64,8 +74,8 @@ type goal struct {
 }
 
 // New reads the files that cfg names.
-func New(cfg Config) (*Admin, error) {
-	opt, err := cfg.Options()
+func New(cfg Config) (Admin, error) {
+	opt, err := redisconn.Options(cfg.Settings)
 	if err != nil {
 		return nil, exit.WithCode(exit.Config, err)
 	}
@@ -77,7 +87,7 @@ func New(cfg Config) (*Admin, error) {
 	if opt.TLSConfig != nil {
 		files.AddTo(opt.TLSConfig)
 	}
-	return &Admin{cfg: cfg, opt: opt, want: goal{
+	return &admin{cfg: cfg, opt: opt, want: goal{
 		name: opt.MasterName, servers: cfg.Locks.Servers(), waitReplicas: cfg.Locks.WaitReplicas,
 		password: *cmp.Or(files.Password, &opt.Password), sentinelPassword: *cmp.Or(files.SentinelPassword, &opt.SentinelPassword),
 		usesTLS:   opt.TLSConfig != nil,
@@ -100,17 +110,22 @@ type Change struct {
 	Summary string `json:"change"` // such as "require the password"
 
 	isSwitch bool // it makes the primary on this host a replica
+}
+
+// A plannedChange is a Change with the means to make it.
+type plannedChange struct {
+	Change
 	target   node
 	commands []command // sent in one write, so that no interruption comes between them
 	// apply, if it is set, replaces commands. A waitError means that it has changed nothing yet.
-	apply func(context.Context, *Admin) (warnings []string, err error)
+	apply func(context.Context, *admin) (warnings []string, err error)
 }
 
 type command = []any
 
 // A plan is the decision on one report. With no changes, no wait and no error, the work is done.
 type plan struct {
-	changes  []Change
+	changes  []plannedChange
 	wait     string // what must happen after the changes
 	err      error  // a refusal; there are no changes then
 	primary  string
@@ -124,7 +139,7 @@ type plan struct {
 
 // change adds a change of n that also saves it.
 func (p *plan) change(n node, summary string, commands ...command) {
-	p.changes = append(p.changes, Change{Server: n.label, Summary: summary, target: n, commands: append(commands, n.saveCommand())})
+	p.changes = append(p.changes, plannedChange{Server: n.label, Summary: summary, target: n, commands: append(commands, n.saveCommand())})
 }
 
 func (e endpoint) saveCommand() command {

@@ -91,16 +91,16 @@ func (p *plan) removeLeftSafeguards(r report, primary node) {
 		if _, mark := splitPingPeriod(n.config); mark == 0 || isReplaced {
 			continue
 		}
-		p.changes = append(p.changes, Change{
+		p.changes = append(p.changes, plannedChange{
 			Server: n.label, Summary: "restore its settings after an interrupted switch",
-			apply: func(ctx context.Context, a *Admin) ([]string, error) { return a.restoreSettings(ctx, n) },
+			apply: func(ctx context.Context, a *admin) ([]string, error) { return a.restoreSettings(ctx, n) },
 		})
 		return // the same server may be listed at two addresses
 	}
 }
 
 // restoreSettings removes the safeguards of n, also from its configuration file.
-func (a *Admin) restoreSettings(ctx context.Context, n node) (warnings []string, err error) {
+func (a *admin) restoreSettings(ctx context.Context, n node) (warnings []string, err error) {
 	server, err := a.connectTo(ctx, n)
 	if err != nil {
 		return nil, err

@@ -53,7 +53,7 @@ func TestSetupCanBeInterruptedAfterEachChange(t *testing.T) {
 	c := startHosts(t)
 	c.do(c.a, redishosts.Redis, "SET", "order", "17")
 	c.do(c.a, redishosts.Redis, "SAVE")
-	setup := func(ctx context.Context, admin *redisadmin.Admin) (redisadmin.Result, error) {
+	setup := func(ctx context.Context, admin redisadmin.Admin) (redisadmin.Result, error) {
 		return admin.Setup(ctx, true)
 	}
 	for _, h := range c.Hosts {
@@ -108,14 +108,14 @@ func TestPasswordCanBeInterruptedAfterEachChange(t *testing.T) {
 		}
 		c.wantHealthy()
 	}
-	added := c.stepThrough(c.b, func(ctx context.Context, admin *redisadmin.Admin) (redisadmin.Result, error) {
+	added := c.stepThrough(c.b, func(ctx context.Context, admin redisadmin.Admin) (redisadmin.Result, error) {
 		return admin.AddPassword(ctx, "second", "new.key")
 	}, reconnect)
 	c.peer(c.b, exit.Refused, "redis", "password", "--finish")
 	for _, h := range c.Hosts {
 		h.Write("redis.key", "second\n")
 	}
-	finished := c.stepThrough(c.c, func(ctx context.Context, admin *redisadmin.Admin) (redisadmin.Result, error) {
+	finished := c.stepThrough(c.c, func(ctx context.Context, admin redisadmin.Admin) (redisadmin.Result, error) {
 		return admin.FinishPassword(ctx)
 	}, reconnect)
 	if added != 12 || finished != 6 {

@@ -12,7 +12,7 @@ import (
 )
 
 // Setup makes this host's Redis and Sentinel match the settings. adopt lets it take over a Redis in use.
-func (a *Admin) Setup(ctx context.Context, adopt bool) (Result, error) {
+func (a *admin) Setup(ctx context.Context, adopt bool) (Result, error) {
 	a.want.adopt = adopt
 	a.clientName = setupClientName
 	return a.reconcile(ctx, func([]Change) plan { return planSetup(a.surveyForSetup(ctx), a.want) })
@@ -212,7 +212,7 @@ func (s *setup) configureServer(primary node) error {
 	if config["appendonly"] != "yes" {
 		// This must not be saved before the file is complete, or a restart would lose the data. The next
 		// change saves it, and stays due until then.
-		s.changes = append(s.changes, Change{
+		s.changes = append(s.changes, plannedChange{
 			Server: server.label, Summary: "turn on the append-only file", target: server,
 			commands: []command{{"CONFIG", "SET", "appendfsync", "everysec"}, {"CONFIG", "SET", "appendonly", "yes"}},
 		})

@@ -13,7 +13,7 @@ import (
 	"github.com/peerhq/peer/internal/base/sentinelview"
 )
 
-func (a *Admin) surveyForSetup(ctx context.Context) report {
+func (a *admin) surveyForSetup(ctx context.Context) report {
 	r := a.survey(ctx, scope{viaLoopback: true, inspect: inspectForSetup, servers: func(r report) (addrs []string) {
 		for _, h := range r.hosts {
 			addrs = append(addrs, h.serverAddr())
@@ -22,7 +22,7 @@ func (a *Admin) surveyForSetup(ctx context.Context) report {
 	}})
 	i := slices.IndexFunc(r.hosts, func(h host) bool { return h.isLocal })
 	if i < 0 {
-		plain := Admin{cfg: a.cfg, opt: &redis.UniversalOptions{}}
+		plain := admin{cfg: a.cfg, opt: &redis.UniversalOptions{}}
 		stray := plain.ask(ctx, scope{inspect: readSettings}, endpoint{addr: "127.0.0.1:26379", isSentinel: true})
 		r.hasOpenStray = stray.err == nil
 		return r
@@ -84,7 +84,7 @@ func isApplication(client string) bool {
 }
 
 // findOwnIP returns the address at which the other hosts of r reach self, or "" if it cannot tell.
-func (a *Admin) findOwnIP(ctx context.Context, r report, self host) string {
+func (a *admin) findOwnIP(ctx context.Context, r report, self host) string {
 	for _, ip := range self.ips {
 		if addr, _ := netip.ParseAddr(ip); slices.Contains(a.cfg.LocalIPs, addr) && !addr.IsLoopback() {
 			return ip

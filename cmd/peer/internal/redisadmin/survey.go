@@ -33,7 +33,7 @@ type scope struct {
 }
 
 // survey asks the Sentinels in the URL, and then the servers.
-func (a *Admin) survey(ctx context.Context, sc scope) report {
+func (a *admin) survey(ctx context.Context, sc scope) report {
 	r := report{hosts: a.askSentinels(ctx, sc)}
 	addrs := sc.servers(r)
 	for _, s := range r.monitoring() {
@@ -44,7 +44,7 @@ func (a *Admin) survey(ctx context.Context, sc scope) report {
 }
 
 // askSentinels asks the Sentinels in the URL at the same time.
-func (a *Admin) askSentinels(ctx context.Context, sc scope) []host {
+func (a *admin) askSentinels(ctx context.Context, sc scope) []host {
 	hosts := make([]host, len(a.opt.Addrs))
 	var wg sync.WaitGroup
 	for i, addr := range a.opt.Addrs {
@@ -61,7 +61,7 @@ func (a *Admin) askSentinels(ctx context.Context, sc scope) []host {
 }
 
 // askServers asks the servers at addrs at the same time.
-func (a *Admin) askServers(ctx context.Context, sc scope, addrs []string) map[string]node {
+func (a *admin) askServers(ctx context.Context, sc scope, addrs []string) map[string]node {
 	addrs = slices.Compact(slices.Sorted(slices.Values(addrs)))
 	answers := make([]node, len(addrs))
 	var wg sync.WaitGroup
@@ -78,7 +78,7 @@ func (a *Admin) askServers(ctx context.Context, sc scope, addrs []string) map[st
 
 // locate returns the addresses of a host, and whether it is this one. Debian gives a host's own name a
 // loopback address.
-func (a *Admin) locate(ctx context.Context, name string) (ips []string, isLocal bool) {
+func (a *admin) locate(ctx context.Context, name string) (ips []string, isLocal bool) {
 	found, _ := a.cfg.Lookup(ctx, "ip", name) // the dial reports an error
 	for _, ip := range found {
 		ip = ip.Unmap()
@@ -89,7 +89,7 @@ func (a *Admin) locate(ctx context.Context, name string) (ips []string, isLocal 
 }
 
 // IsOneOfSeveralHosts reports whether the URL lists both this host and another.
-func (a *Admin) IsOneOfSeveralHosts(ctx context.Context) bool {
+func (a *admin) IsOneOfSeveralHosts(ctx context.Context) bool {
 	local := 0
 	for _, addr := range a.opt.Addrs {
 		if _, isLocal := a.locate(ctx, hostOf(addr)); isLocal {
@@ -100,7 +100,7 @@ func (a *Admin) IsOneOfSeveralHosts(ctx context.Context) bool {
 }
 
 // ask returns what the server or Sentinel at e says about itself.
-func (a *Admin) ask(ctx context.Context, sc scope, e endpoint) node {
+func (a *admin) ask(ctx context.Context, sc scope, e endpoint) node {
 	n := node{endpoint: e, label: "Redis on " + strings.TrimSuffix(e.addr, ":"+redisPort)}
 	if e.isSentinel {
 		n.label = "Sentinel on " + strings.TrimSuffix(e.addr, ":26379")
@@ -118,7 +118,7 @@ func (a *Admin) ask(ctx context.Context, sc scope, e endpoint) node {
 	return n
 }
 
-func (a *Admin) read(ctx context.Context, sc scope, n *node) error {
+func (a *admin) read(ctx context.Context, sc scope, n *node) error {
 	rdb, err := a.connect(ctx, n.endpoint)
 	if err != nil {
 		return err
@@ -179,19 +179,19 @@ func readSettings(ctx context.Context, rdb *redis.Client, n *node) error {
 }
 
 // listens reports whether something accepts connections at addr.
-func (a *Admin) listens(ctx context.Context, addr string) bool {
+func (a *admin) listens(ctx context.Context, addr string) bool {
 	conn, err := a.dial(ctx, addr)
 	return err == nil && conn.Close() == nil
 }
 
-func (a *Admin) dial(ctx context.Context, addr string) (net.Conn, error) {
+func (a *admin) dial(ctx context.Context, addr string) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	return a.cfg.Dial(ctx, "tcp", addr)
 }
 
 // connect returns a client with a single connection to e. It never reconnects, and never repeats a command.
-func (a *Admin) connect(ctx context.Context, e endpoint) (*redis.Client, error) {
+func (a *admin) connect(ctx context.Context, e endpoint) (*redis.Client, error) {
 	addr := e.addr
 	if loopback := loopbackOf(addr); e.viaLoopback && a.listens(ctx, loopback) {
 		addr = loopback

@@ -17,7 +17,7 @@ import (
 
 // Switch makes sure that this host does not run the primary. With untilSafe, it first waits until locks would
 // keep working without this host. Otherwise it fails afterwards if they would not.
-func (a *Admin) Switch(ctx context.Context, untilSafe bool) (Result, error) {
+func (a *admin) Switch(ctx context.Context, untilSafe bool) (Result, error) {
 	a.want.untilSafe = untilSafe
 	sc := scope{servers: a.serversForSwitch(ctx), inspect: inspectForSwitch}
 	var last plan
@@ -35,7 +35,7 @@ func (a *Admin) Switch(ctx context.Context, untilSafe bool) (Result, error) {
 // serversForSwitch returns a function that lists the replicas that are up, and where this host may run one.
 // The primary's port on loopback is among them, because behind NAT the Sentinels know this host by an address
 // that it lacks.
-func (a *Admin) serversForSwitch(ctx context.Context) func(report) []string {
+func (a *admin) serversForSwitch(ctx context.Context) func(report) []string {
 	return func(r report) (addrs []string) {
 		for _, replica := range r.knownReplicas() {
 			if _, isLocal := a.locate(ctx, replica["ip"]); isLocal || replica.IsUp() {
@@ -169,9 +169,9 @@ func (p *plan) startSwitch(r report, primary node) error {
 	if err := cmp.Or(checkLastFailover(sentinels), state.checkCaughtUp(0)); err != nil {
 		return err
 	}
-	p.changes = append(p.changes, Change{
+	p.changes = append(p.changes, plannedChange{
 		Server: primary.label, Summary: "hand over to a replica", isSwitch: true,
-		apply: func(ctx context.Context, a *Admin) ([]string, error) { return a.handOver(ctx, primary, sentinels) },
+		apply: func(ctx context.Context, a *admin) ([]string, error) { return a.handOver(ctx, primary, sentinels) },
 	})
 	return nil
 }
@@ -221,9 +221,9 @@ func (p *plan) finishSwitch(r report, primary node, hasSwitched bool) error {
 		case server.isPrimary() && len(server.lacks) > 0:
 			return waitf("%s has been replaced, but Sentinel has not yet made it a replica", server.label)
 		case server.isPrimary():
-			p.changes = append(p.changes, Change{
+			p.changes = append(p.changes, plannedChange{
 				Server: server.label, Summary: "follow the new primary at " + primary.addr, isSwitch: true,
-				apply: func(ctx context.Context, a *Admin) ([]string, error) { return a.completeSwitch(ctx, server, primary) },
+				apply: func(ctx context.Context, a *admin) ([]string, error) { return a.completeSwitch(ctx, server, primary) },
 			})
 			return nil
 		case hasSwitched && !server.isConnected():
