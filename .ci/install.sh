@@ -76,7 +76,8 @@ install_programs() {
 		curl:curl jq:jq python3:python3 flock:util-linux haproxy:haproxy \
 		openssl:openssl mypy:mypy /usr/share/doc/python3-typeshed:python3-typeshed \
 		/usr/share/doc/python3-venv:python3-venv /usr/share/doc/python3-wheel-whl:python3-wheel-whl \
-		/usr/share/doc/python3-fastapi:python3-fastapi /usr/share/doc/python3-httpx:python3-httpx
+		/usr/share/doc/python3-fastapi:python3-fastapi /usr/share/doc/python3-httpx:python3-httpx \
+		/usr/share/doc/python3-requests:python3-requests pytest-3:python3-pytest
 	from_conda peer-ci-ruff "ruff=$ruff_version"
 	drop_outdated peer-ci-node nodejs=26
 	command -v node >/dev/null || from_conda peer-ci-node nodejs=26 # Debian's is too old
@@ -92,7 +93,8 @@ install_programs() {
 		/usr/share/doc/python3-wheel:python3-wheel gunicorn:gunicorn uvicorn:uvicorn uwsgi-core:uwsgi-core \
 		/usr/share/doc/uwsgi-plugin-python3:uwsgi-plugin-python3 /usr/share/doc/python3-gevent:python3-gevent \
 		/usr/share/doc/python3-flask:python3-flask /usr/share/doc/python3-celery:python3-celery \
-		/usr/share/doc/python3-redis:python3-redis pytest-3:python3-pytest \
+		/usr/share/doc/python3-redis:python3-redis /usr/share/doc/python3-django:python3-django \
+		/usr/share/doc/python3-pytest-django:python3-pytest-django \
 		/usr/share/doc/python3-pytest-xdist:python3-pytest-xdist /usr/share/doc/python3-freezegun:python3-freezegun
 	from_conda peer-ci traefik valkey-server consul actionlint
 	[ -x "$cache/peer-ci-prometheus/bin/prometheus" ] ||

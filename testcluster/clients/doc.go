@@ -23,4 +23,7 @@
 // A failed call prints "error CLASS TYPE".
 // SIGINT interrupts a wait, which prints "aborted". A driver ends only with its input, so that its
 // exit releases no lock.
+//
+// The HTTP adapters have drivers of their own, which adapter_driver_test.go describes. Those for Python
+// run under Debian's interpreter, or under the one in PEER_TEST_PYTHON, which must also have httpx2.
 package clients

@@ -54,10 +54,11 @@ func TestPythonManualPageProgramsRun(t *testing.T) {
 		port := netip.MustParseAddrPort(web.Listener.Addr().String()).Port()
 		check(h.client.Register(h.Context(), "web", api.Registration{ID: "dead", Port: 1}))
 		check(h.client.Register(h.Context(), "web", api.Registration{ID: "live", Port: port}))
-		h.env = append(h.env, "PYTHONPATH=../../agent/api/python", "http_proxy=")
+		h.env = append(h.env, "PYTHONPATH=../../agent/api/python")
 
 		outputs := [][]string{
 			{"serving on port 8000"},
+			{"hello"},
 			{"hello"},
 			{`writing page 0 with fence \d+`, "writing page 1 .*", "writing page 2 .*"},
 			{"holding report"},
@@ -67,15 +68,24 @@ func TestPythonManualPageProgramsRun(t *testing.T) {
 		}
 		programs := h.programsOf("cmd/peer/manual/python.md", "python")
 		programs = slices.DeleteFunc(programs, usesLock("scheduler")) // see period_test.go
+		programs = slices.DeleteFunc(programs, watchesMembers)        // see liveness_test.go
 		if len(programs) != len(outputs) {
 			h.Fatalf("the page has %d programs, and the test knows %d", len(programs), len(outputs))
 		}
 		for i, program := range programs {
-			p := h.start(h.env, "python3", "-B", h.write("program.py", program))
+			p := h.start(h.env, pythonFor(program), "-B", h.write("program.py", program))
 			p.exits()
 			p.expect(outputs[i]...)
 		}
 	})
+}
+
+// pythonFor returns the Python on the PATH, unless the program needs an HTTP library.
+func pythonFor(program string) string {
+	if regexp.MustCompile(`(?m)^import (requests|httpx)$`).MatchString(program) {
+		return pythonWithLibraries
+	}
+	return "python3"
 }
 
 func TestDocumentedClientProgramsRun(t *testing.T) {

@@ -60,6 +60,8 @@ func drive(command string, args []string) {
 		driveOnce(ctx, c, args[0], must(strconv.Atoi(args[1])))
 	case "count":
 		driveCount(ctx, c, args[0], must(strconv.Atoi(args[1])))
+	case "adapter":
+		driveAdapter(ctx, c)
 	case "services":
 		driveServices(ctx, c)
 	case "watch":

@@ -76,6 +76,10 @@ func TestNodeClientHandlesSignals(t *testing.T) {
 	inNodeProject(t, func(h *host) { h.runTool("env", withoutProxy, "node", "signals.mjs") })
 }
 
+func TestNodeFetcherBehavesLikeFetch(t *testing.T) {
+	inNodeProject(t, func(h *host) { h.runTool("node", "fetcher.mjs") })
+}
+
 func TestNodeBatchKeepsItsLocks(t *testing.T) {
 	inNodeProject(t, func(h *host) { h.runTool("node", "busy.mjs", testenv.Binary(h)) })
 }
@@ -98,7 +102,7 @@ func TestNodeManualPageProgramsRun(t *testing.T) {
 		unused := nodePagePrograms()
 		run := func(name string) *process {
 			delete(unused, name)
-			return h.start(append(h.env, "HOST=127.0.0.1", "PORT=0", withoutProxy), "node", h.path(name))
+			return h.start(append(h.env, "HOST=127.0.0.1", "PORT=0"), "node", h.path(name))
 		}
 		server := run("server.cjs")
 		h.awaitHealth("passing")
@@ -112,6 +116,7 @@ func TestNodeManualPageProgramsRun(t *testing.T) {
 		h.awaitHealth("")
 
 		delete(unused, "publish.mjs") // signals.mjs imports it
+		delete(unused, "hosts.mjs")   // see liveness_test.go
 		run("acquire.mjs").expect(`{"name":"report","fence":"\d+","held":true}`)
 		for _, want := range []string{"sending", "skipped"} {
 			job := run("digest.mjs")

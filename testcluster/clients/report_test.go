@@ -60,21 +60,22 @@ func (h *host) startCaller(policy string) *process {
 		recipe, _, _ := strings.Cut(nodePagePrograms()["call.mjs"], "\nconst response")
 		recipe = strings.NewReplacer(
 			"@peerhq/client", must(filepath.Abs("../../agent/api/node/index.js")),
-			"pick(service)", fmt.Sprintf("pick(service, { policy: %q })", policy)).Replace(recipe)
-		return h.start(append(h.env, "http_proxy="), "node", h.write("caller.mjs", recipe+`
+			"timeout:", fmt.Sprintf("policy: %q, timeout:", policy)).Replace(recipe)
+		return h.start(h.env, "node", h.write("caller.mjs", recipe+`
 import { createInterface } from "node:readline";
 createInterface({ input: process.stdin }).on("line", async () => {
-  const response = await get("web", "/").catch(console.error);
+  const response = await web("/").catch(console.error);
   console.log(response?.status === 200 ? "ok" : "failed");
 });`))
 	}
 	recipe, _, _ := strings.Cut(h.programsOf("cmd/peer/manual/python.md", "python")[1], "\nprint(")
-	recipe = strings.Replace(recipe, "pick(service)", fmt.Sprintf("pick(service, policy=%q)", policy), 1)
-	return h.start(append(h.env, "http_proxy=", "PYTHONPATH=../../agent/api/python"), "python3", "-B", h.write("caller.py", recipe+`
+	recipe = strings.Replace(recipe, "timeout=", fmt.Sprintf("policy=%q, timeout=", policy), 1)
+	return h.start(append(h.env, "PYTHONPATH=../../agent/api/python"), pythonWithLibraries, "-B", h.write("caller.py", recipe+`
 import concurrent.futures, os, sys
 threads = concurrent.futures.ThreadPoolExecutor(64)
 for _ in sys.stdin:
-    threads.submit(get, "web", "/").add_done_callback(lambda call: os.write(1, b"failed\n" if call.exception() else b"ok\n"))`))
+    call = threads.submit(lambda: session.get("http://web/").raise_for_status())
+    call.add_done_callback(lambda call: os.write(1, b"failed\n" if call.exception() else b"ok\n"))`))
 }
 
 func TestReportNeverFailsItsCaller(t *testing.T) {
@@ -108,7 +109,7 @@ func TestAllInstancesAreOfferedIfAllFail(t *testing.T) {
 	inEach(t, guides, func(h *host) {
 		servers := map[string]*webServer{}
 		for _, id := range []string{"a", "b", "c"} {
-			servers[id] = h.startWeb(id, http.StatusInternalServerError, 0)
+			servers[id] = h.startWeb(id, http.StatusServiceUnavailable, 0)
 		}
 		caller := h.startCaller("round_robin")
 		for range 10 {

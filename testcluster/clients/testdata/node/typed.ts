@@ -10,6 +10,7 @@ async function main(): Promise<void> {
     await using lock = await agent.acquire("report", { wait: 0, atLeast: 0, atMost: 60_000 });
     lock.extend();
     const [peer] = await agent.pick("web", { count: 2 });
+    agent.fetcher("web", { hostTags: { role: "web" }, key: (request) => request.headers.get("x-user") }) satisfies typeof fetch;
     console.log(peer.port, lock.name, lock.held);
     // @ts-expect-error This compiles only if the types were not found.
     announcement satisfies string;
