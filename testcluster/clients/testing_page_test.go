@@ -43,16 +43,21 @@ func (h *host) writeNodeShop(extension, tests string) {
 	h.write("b.test."+extension, tests)
 }
 
+// pytestCommand writes the page's configuration, and returns the command that runs pytest.
+func (h *host) pytestCommand() string {
+	h.write("pytest.ini", h.testingPageFile("ini", "pytest.ini"))
+	return pythonWithLibraries + " -m pytest -W error::ResourceWarning"
+}
+
 // runners has a function for each test runner. It adds the page's fixture to testdata/shop, and returns
 // a command that runs the tests with two workers, and the pattern of its summary.
 var runners = map[string]func(*host) (command, summary string){
-	"pytest": func(h *host) (string, string) {
-		h.write("conftest.py", h.testingPageFile("python", "conftest.py"))
-		return h.toolPath("pytest-3") + " -n 2", "8 passed"
+	"pytest-xdist": func(h *host) (string, string) {
+		return h.pytestCommand() + " -n 2", "10 passed"
 	},
-	"pytest plugin": func(h *host) (string, string) {
-		h.write("peer_dev.py", h.testingPageFile("python", "conftest.py"))
-		return "PYTEST_PLUGINS=shop /usr/bin/python3 -m pytest -p peer_dev -n 2", "8 passed"
+	"pytest-django": func(h *host) (string, string) {
+		h.write("settings.py", `INSTALLED_APPS = ["shop"]`) // Django imports it before any conftest.py
+		return "DJANGO_SETTINGS_MODULE=settings " + h.pytestCommand() + " -n 2", `(?s)settings: settings.*10 passed`
 	},
 	"node:test": func(h *host) (string, string) {
 		h.writeNodeShop("mjs", `import * as runner from "node:test"; import tests from "./shop.cjs"; tests(runner);`)
@@ -119,6 +124,41 @@ func TestFixturesKeepTestsAwayFromTheRealAgent(t *testing.T) {
 			if key = strings.TrimSpace(key); !slices.Contains(ownKeys, key) {
 				h.Errorf("the real Redis has the key %q, want only those of its agent", key)
 			}
+		}
+	})
+}
+
+func TestPytestPluginIsolatesTestsAndLeavesNoAgent(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) {
+		check(os.CopyFS(h.dir, os.DirFS("testdata/shop")))
+		check(os.Chmod(h.write("peer", "#!/bin/sh\necho $$ >>pids; exec "+testenv.Binary(h)+` "$@"`), 0o700))
+		run := func(command, want string) {
+			h.Helper()
+			cmd := exec.Command("timeout", "--signal=KILL", "300", "sh", "-c", command)
+			cmd.Dir = h.dir
+			cmd.Env = slices.Concat(testenv.CleanEnv(), h.env, []string{
+				"PATH=" + h.dir + ":" + os.Getenv("PATH"), "TMPDIR=" + h.dir,
+				"PYTHONPATH=" + filepath.Join(testenv.ModuleRoot(), "agent/api/python"), "PYTHONDONTWRITEBYTECODE=1",
+			})
+			if out, _ := cmd.CombinedOutput(); !strings.Contains(string(out), want) {
+				h.Errorf("the output of %s lacks %q:\n%s", command, want, out)
+			}
+		}
+		run(pythonWithLibraries+" -m pytest -k lost_lock", "fixture 'peer_dev' not found")
+		conftest := h.write("conftest.py", `pytest_plugins = ["peerhq.testing"]`)
+		run(pythonWithLibraries+" -m pytest", "add `-p peerhq.testing` to addopts")
+		check(os.Remove(conftest))
+
+		run(h.pytestCommand(), "10 passed")
+		h.write("killed.py", "import os\ndef test_killed(): os.kill(os.getpid(), 9)")
+		run(h.pytestCommand()+" killed.py; echo status $?", "status 137")
+		pids := strings.Fields(string(must(os.ReadFile(h.path("pids")))))
+		if len(pids) != 2 {
+			h.Errorf("peer dev was started %d times, want once for each of the two runs with the plugin", len(pids))
+		}
+		h.await("no peer dev is left", func() bool { return !slices.ContainsFunc(pids, isRunning) })
+		if keys := h.tellRedis("KEYS", "*digest*"); keys != "" {
+			h.Errorf("the real Redis has the tests' keys %q", keys)
 		}
 	})
 }
