@@ -40,6 +40,15 @@ func TestGunicornRecipeSurvivesWorkerRecycling(t *testing.T) {
 	})
 }
 
+func TestGunicornRecipeCallsAService(t *testing.T) {
+	slow.Full(t)
+	inEach(t, []string{"python"}, func(h *host) {
+		h.startBackends("web", "live", "dead")[1].kill()
+		_, url := h.startGunicornRecipe("--preload")
+		h.getConcurrently(strings.Replace(url, "/health", "/orders", 1), 20)
+	})
+}
+
 func TestGunicornRecipeReloadsAndStops(t *testing.T) {
 	slow.Full(t)
 	inEach(t, []string{"python"}, func(h *host) {
@@ -65,9 +74,8 @@ func TestGunicornRecipeReloadsAndStops(t *testing.T) {
 // startGunicornRecipe runs the gunicorn example on a free loopback port, and waits until
 // the application is serving and one worker is the leader.
 func (h *host) startGunicornRecipe(options ...string) (p *process, url string) {
-	const systemPython = "/usr/bin/python3"
-	if err := exec.Command(systemPython, "-c", "import flask, gunicorn").Run(); err != nil {
-		testenv.Unavailable(h, "flask", "needs python3-flask and gunicorn")
+	if err := exec.Command(pythonWithLibraries, "-c", "import flask, gunicorn, requests").Run(); err != nil {
+		testenv.Unavailable(h, "flask", "needs python3-flask, python3-requests and gunicorn")
 	}
 	port := testenv.FreePort()
 	onLoopback := strings.NewReplacer("8000", port, "0.0.0.0", "127.0.0.1")
@@ -77,7 +85,7 @@ func (h *host) startGunicornRecipe(options ...string) (p *process, url string) {
 	}
 	check(os.Symlink(filepath.Join(testenv.ModuleRoot(), "agent/api/python/peerhq"), h.path("peerhq")))
 	// With these timeouts, gunicorn cannot hide a hanging worker by killing it.
-	line := []string{"env", "-C", h.dir, systemPython, "-m", "gunicorn", "--timeout=600", "--graceful-timeout=600"}
+	line := []string{"env", "-C", h.dir, pythonWithLibraries, "-m", "gunicorn", "--timeout=600", "--graceful-timeout=600"}
 	p = h.startPythonServer(append(line, options...)...)
 	p.expect(startsLeading)
 	h.awaitShop()

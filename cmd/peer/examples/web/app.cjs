@@ -16,32 +16,23 @@ const STOP_DEADLINE = 25_000; // outlasts the slowest request, and fits into kil
 const DATA = "data"; // stands in for your database
 
 const agent = new Agent();
+const fastapi = agent.fetcher("fastapi", { timeout: 5000 });
 const app = express();
 
 app.get("/hello", (request, response) => {
   response.json(`hello from express, process ${process.pid}`);
 });
 
-// Calls the other service. A GET is safe to repeat, so a failure moves on to the next instance.
+// Calls the other service. A GET is safe to repeat, so the fetcher moves on if an instance fails.
 app.get("/relay", async (request, response) => {
-  for (const peer of await agent.pick("fastapi")) {
-    const start = performance.now();
-    try {
-      const hello = await fetch(`http://${peer.address}/hello`, { signal: AbortSignal.timeout(5000) });
-      const body = await hello.text();
-      if (hello.status >= 500) throw new Error(body);
-      if (!hello.ok) {
-        agent.report(peer, { ok: true }); // without a latency, or quick 404s would attract calls
-        return response.status(502).json({ detail: `fastapi refused the request with status ${hello.status}` });
-      }
-      agent.report(peer, { ok: true, latency: performance.now() - start });
-      return response.type("json").send(body);
-    } catch (error) {
-      agent.report(peer, { ok: false });
-      console.warn(`failed to call fastapi on ${peer.name}: ${error}`);
-    }
+  try {
+    const hello = await fastapi("/hello");
+    if (!hello.ok) throw new Error(`status ${hello.status}: ${await hello.text()}`);
+    response.json(await hello.json());
+  } catch (error) {
+    console.warn("failed to call fastapi:", error);
+    response.status(502).json({ detail: "failed to call fastapi" });
   }
-  response.status(502).json({ detail: "no instance of fastapi responded" });
 });
 
 // Reads, changes and writes a counter. Without the lock, concurrent requests would lose updates.

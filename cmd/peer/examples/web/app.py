@@ -12,6 +12,7 @@ import httpx
 from fastapi import FastAPI, HTTPException, Request
 from fastapi.responses import JSONResponse
 from peerhq import AsyncAgent, AsyncLock, LockTimeout, PeerError
+from peerhq.httpx import AsyncServiceTransport
 
 PORT = 8001
 PERIOD = 10  # seconds between runs of the job
@@ -22,13 +23,13 @@ DATA = Path("data")  # stands in for your database
 
 log = logging.getLogger(__name__)
 agent = AsyncAgent()
-client = httpx.AsyncClient()
+express = httpx.AsyncClient(base_url="http://express", transport=AsyncServiceTransport(agent, "express"), timeout=5)
 
 
 @asynccontextmanager
 async def lifespan(_: FastAPI) -> AsyncIterator[None]:
     DATA.mkdir(exist_ok=True)
-    async with agent, client, agent.announce("fastapi", PORT, required=False):
+    async with agent, express, agent.announce("fastapi", PORT, required=False):
         tasks = [
             asyncio.create_task(run_schedule()),
             asyncio.create_task(agent.lead("fastapi/leader", lead, at_most=HUNG_AFTER)),
@@ -50,20 +51,14 @@ async def hello() -> str:
 
 @app.get("/relay")
 async def relay() -> str:
-    """Calls the other service. A GET is safe to repeat, so a failure moves on to the next instance."""
-    for peer in await agent.pick("express"):
-        try:
-            response = await client.get(f"http://{peer.address}/hello")
-            if response.is_client_error:
-                await agent.report(peer, ok=True)  # without a latency, or quick 404s would attract calls
-                raise HTTPException(502, f"express refused the request with status {response.status_code}")
-            response.raise_for_status()
-            await agent.report(peer, ok=True, latency=response.elapsed.total_seconds())
-            return str(response.json())
-        except httpx.HTTPError as error:
-            await agent.report(peer, ok=False)
-            log.warning("failed to call express on %s: %r", peer.name, error)
-    raise HTTPException(502, "no instance of express responded")
+    """Calls the other service. A GET is safe to repeat, so the transport moves on if an instance fails."""
+    try:
+        response = await express.get("/hello")
+        response.raise_for_status()
+    except httpx.HTTPError as error:
+        log.warning("failed to call express: %s", error)
+        raise HTTPException(502, "failed to call express") from error
+    return str(response.json())
 
 
 @app.post("/counters/{id}")

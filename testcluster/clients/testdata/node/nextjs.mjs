@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Agent } from "@peerhq/client";
 
@@ -26,6 +27,10 @@ async function charge() {
   return `${response.status} ${await response.text()}`;
 }
 
+const shop = createServer((request, response) => response.end(JSON.stringify([request.headers.host]))).listen(8001, "127.0.0.1");
+shop.unref();
+await agent.register("shop", 8001);
+
 execFileSync("node", [NEXT, "build"], { stdio: "inherit" });
 
 for (const mode of ["start", "dev"]) {
@@ -33,6 +38,7 @@ for (const mode of ["start", "dev"]) {
   await awaitInstances(1);
   assert.equal(await charge(), "200 charged");
   assert.equal(await agent.lock("order", charge), "409 busy");
+  assert.deepEqual(await (await fetch("http://127.0.0.1:8000/orders")).json(), ["shop"]);
 
   if (mode === "dev") {
     writeFileSync(ROUTE, readFileSync(ROUTE, "utf8").replace("charged", "reloaded"));
