@@ -178,8 +178,16 @@ func (h *host) newBackend(id string) *backend {
 	return b
 }
 
+// listen waits for the port, because a process that another test is starting has a copy of each socket
+// until its exec, including the one with which FreePort has probed.
 func (b *backend) listen(addr string) {
-	b.Server = &httptest.Server{Listener: must(net.Listen("tcp", addr)), Config: &http.Server{Handler: b}}
+	var listener net.Listener
+	var err error
+	testenv.Poll(patience, time.Millisecond, func() bool {
+		listener, err = net.Listen("tcp", addr)
+		return err == nil
+	})
+	b.Server = &httptest.Server{Listener: must(listener, err), Config: &http.Server{Handler: b}}
 }
 
 // startBackends starts and registers an instance of service for each id.
@@ -230,10 +238,9 @@ func (b *backend) requests() []receivedRequest {
 	return slices.Clone(b.received)
 }
 
-// kill closes the port and all connections.
+// kill closes all connections, and returns when the port refuses new ones.
 func (b *backend) kill() {
 	b.Listener.Close()
-	// A process that another test is starting has a copy of the socket until its exec.
 	testenv.Poll(patience, time.Millisecond, func() bool {
 		conn, err := net.Dial("tcp", b.Listener.Addr().String())
 		if err == nil {
