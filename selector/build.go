@@ -25,14 +25,14 @@ type builder[T any] struct {
 func (s *Selector[T]) rebuild() *ring[T] {
 	old := s.ring.Load()
 	next, from, resumeAt := s.builder.build(old)
-	s.publish(old, next, from, func(turnsTaken int) int { return resumeAt[turnsTaken] })
+	s.publish(old, next, from, resumeAt)
 	return next
 }
 
 // publish replaces the ring old with next, without losing or repeating a turn. from is a position
-// of old. resumeAt(k) is the position at which next resumes after k turns of old, counted from
+// of old. resumeAt[k] is the position at which next resumes after k turns of old, counted from
 // there.
-func (s *Selector[T]) publish(old, next *ring[T], from int, resumeAt func(turnsTaken int) int) {
+func (s *Selector[T]) publish(old, next *ring[T], from int, resumeAt []int) {
 	old.hand(next, from, resumeAt) // atomically closes old and redirects its picks to next
 	s.ring.Store(next)
 	old.heir.Store(nil) // heir is the link to next; drop it, so that old keeps no later ring alive
@@ -76,7 +76,7 @@ func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, resumeAt []in
 	} else {
 		next.places = append(kept, added...)
 	}
-	b.setPlaces(next, append(next.places, fallback...))
+	next.setPlaces(append(next.places, fallback...))
 	if !equalShares {
 		b.schedule(old, next, from, len(kept))
 	}
@@ -93,15 +93,12 @@ func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, resumeAt []in
 }
 
 // setPlaces sets the places of r and the peers that correspond to them.
-func (b *builder[T]) setPlaces(r *ring[T], places []*place[T]) {
+func (r *ring[T]) setPlaces(places []*place[T]) {
 	r.places = places
-	r.peers = make([]T, len(places), cap(places))
+	r.peers = make([]T, len(places))
 	for i, p := range places {
 		r.peers[i] = p.seat.peer
 		p.index = i
-		if b.isRoot {
-			p.seat.rootPlace = p
-		}
 	}
 }
 

@@ -140,8 +140,7 @@ func TestRemovedPeerDoesNotCountTowardLimitOnPeersInCooldown(t *testing.T) {
 	})
 }
 
-// In a large peer set, an updated value is visible immediately. The values of removed peers are
-// freed once a fifth of the peers have been removed.
+// In a large peer set, an updated value is visible immediately. The values of removed peers are freed.
 func TestChangeToLargePeerSetUpdatesValuesAndFreesRemovedPeers(t *testing.T) {
 	var peers []*backend
 	for _, name := range names("p", 1500) {
@@ -156,9 +155,8 @@ func TestChangeToLargePeerSetUpdatesValuesAndFreesRemovedPeers(t *testing.T) {
 	if !slices.Contains(slices.Collect(s.All()), newer) {
 		t.Error("All() does not yield the updated value of peer \"p1000\" after Change")
 	}
-	s.Change(nil, []string{"p400"})
 	runtime.GC()
-	if kept := removed.Value() != nil; s.Len() != 1099 || kept {
-		t.Errorf("after Change: Len() = %d, want 1099; removed peer still in memory = %v, want false", s.Len(), kept)
+	if kept := removed.Value() != nil; s.Len() != 1100 || kept {
+		t.Errorf("after Change: Len() = %d, want 1100; removed peer still in memory = %v, want false", s.Len(), kept)
 	}
 }

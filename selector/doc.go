@@ -91,8 +91,7 @@
 // successful pick never waits for a lock, and with RoundRobin it costs a single atomic addition. A
 // concurrent call to Set never makes the rotation skip or repeat a peer.
 //
-// If many goroutines pick in a tight loop, give each its own [Cursor]. If you have thousands of
-// peers, use [Selector.Change] instead of Set.
+// If many goroutines pick in a tight loop, give each its own [Cursor].
 //
 // A derived selector is updated by the first pick after a change, and concurrent picks wait for
 // that update.

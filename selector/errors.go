@@ -35,10 +35,10 @@ func (e *NoMatchError) Error() string {
 func (e *NoMatchError) Unwrap() error { return ErrNoMatch }
 
 // none returns the error for a pick that found no peer in r, a snapshot of a selector's peers.
-// r.known counts all peers, matching or not. r.gone counts stale entries in r.peers.
+// r.known counts all peers, matching or not.
 func (r *ring[T]) none() error {
 	if r.known == 0 {
 		return ErrNoPeers
 	}
-	return &NoMatchError{Peers: r.known, Matching: len(r.peers) - r.gone}
+	return &NoMatchError{Peers: r.known, Matching: len(r.peers)}
 }

@@ -62,7 +62,7 @@ const (
 	// bucketBits is log2 of the number of buckets in a page.
 	bucketBits = 5
 	// pageSize is the mean number of points in a page, within a factor of two. With half the
-	// size a pick takes 8 % longer, and a Change among 10,000 peers 40 % longer.
+	// size a pick takes 8 % longer.
 	pageSize = 48
 )
 

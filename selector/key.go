@@ -91,7 +91,7 @@ func (r *ring[T]) keyOrder(key string, exclude []string) iter.Seq[int] {
 		if r.pool > 0 {
 			seen := newBits(r.pool)
 			w := r.keys.walk(key)
-			for unseen := r.pool - r.gone; unseen > 0; { // r.gone counts removed peers
+			for unseen := r.pool; unseen > 0; {
 				i := w.step()
 				if isNew := seen.add(i); isNew {
 					if !r.excludes(i, exclude) && !yield(i) {
@@ -119,7 +119,7 @@ func (ps *peerSet[T]) buildHashRing(old, next *ring[T], removedPeers []*place[T]
 	// unit is the weight that gets pointsPerPeer points. Changing unit moves keys of all
 	// peers. So unit is a power of eight, which changes only when the mean weight passes 5.7, 45,
 	// 362 and so on.
-	mean := sum / float64(next.pool-next.gone)
+	mean := sum / float64(next.pool)
 	unit := math.Exp2(3 * math.Floor((math.Log2(mean)+0.5)/3))
 	var removed []point
 	added := make([]point, 0, pointsPerPeer*max(1, next.pool-old.pool))

@@ -63,14 +63,13 @@ type peerState[T any] struct {
 	standby   bool // picked only as a last resort
 	rtt       time.Duration
 	zone      string
-	lastSet   uint64 // peerSet.setCalls at the last Set that included the peer
+	lastSet   uint64 // peerSet.setCalls when the peer was last added or updated
 	removed   bool
 	joinedAt  time.Duration // peerSet.now when the peer was added; negative if slow start does not apply
 	coolUntil time.Duration // end of the cool-down, by peerSet.now
 	cooldowns int           // number of cool-downs since the last success
 	// cooldownFailures counts the failure that started the latest cool-down, and those during it.
 	cooldownFailures int64
-	rootPlace        *place[T] // the peer's entry in the root selector's ring
 	buildPlace       *place[T] // the peer's entry in the ring being built
 	build            uint64    // value of peerSet.builds for which buildPlace is valid
 }
@@ -122,6 +121,24 @@ func (s *Selector[T]) Set(peers []T) {
 	ps.notifyWaiters()
 }
 
+// Change adds or replaces the peers in upserts, and removes the peers whose IDs are in
+// removeIDs. The result is the same as that of [Selector.Set] with the full list.
+func (s *Selector[T]) Change(upserts []T, removeIDs []string) {
+	ps := s.roster
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	for _, id := range removeIDs {
+		if state := ps.byID[id]; state != nil {
+			ps.remove(state)
+		}
+	}
+	ps.cooling = slices.DeleteFunc(ps.cooling, isRemoved)
+	ps.upsert(upserts)
+	ps.version.Add(1)
+	ps.root.rebuild()
+	ps.notifyWaiters()
+}
+
 // SetHome sets the full size of the client's own zone, Config.Home. The size includes failed
 // and draining peers, which the caller does not pass to Set. The default is the number of that
 // zone's peers in Set. A new value takes effect with the next Set or Change.
@@ -146,8 +163,19 @@ func (ps *peerSet[T]) notifyWaiters() {
 // replace adds or updates each of peers, and removes all other peers. The caller holds ps.mu.
 func (ps *peerSet[T]) replace(peers []T) {
 	ps.setCalls++
+	ps.upsert(peers)
+	for _, state := range ps.sortedPeers() {
+		if state.lastSet != ps.setCalls {
+			ps.remove(state)
+		}
+	}
+	ps.cooling = slices.DeleteFunc(ps.cooling, isRemoved)
+}
+
+// upsert adds or updates each of peers. The caller holds ps.mu.
+func (ps *peerSet[T]) upsert(peers []T) {
 	now := ps.now()
-	slowStart := len(ps.byID) > 0
+	slowStart := len(ps.byID) > 0 // slow start does not apply to the first peers
 	for _, p := range peers {
 		id := ps.cfg.ID(p)
 		state := ps.byID[id]
@@ -157,12 +185,6 @@ func (ps *peerSet[T]) replace(peers []T) {
 		state.lastSet = ps.setCalls
 		ps.update(state, p)
 	}
-	for _, state := range ps.sortedPeers() {
-		if state.lastSet != ps.setCalls {
-			ps.remove(state)
-		}
-	}
-	ps.cooling = slices.DeleteFunc(ps.cooling, isRemoved)
 }
 
 // sortedPeers returns the current peers, sorted by rank. The caller holds ps.mu.

@@ -31,8 +31,7 @@ type ring[T any] struct {
 	known   int           // members of the roster
 
 	places []*place[T] // of the peers
-	gone   int         // peers that left by a Change and have no position any more
-	pool   int         // peers[:pool] are in the rotation, or gone
+	pool   int         // peers[:pool] are in the rotation
 	live   int         // peers[:live] are Live
 	cool   int         // peers[live:cool] are Cooling, the others LastResort
 	salt   uint64      // of draws
@@ -159,13 +158,10 @@ func (r *ring[T]) rotation(at int) iter.Seq[int] {
 			}
 			return
 		}
-		var seen bitset
-		if r.counts != nil {
-			seen = newBits(r.pool)
-		}
+		seen := newBits(r.pool)
 		for k := range r.slots {
 			i := r.owner(r.wrap(at, k))
-			if (seen == nil || seen.add(i)) && !yield(i) {
+			if seen.add(i) && !yield(i) {
 				return
 			}
 		}
@@ -203,7 +199,7 @@ func (r *ring[T]) rest(t uint64, exclude []string) iter.Seq[int] {
 func (r *ring[T]) ordered(tier Tier) bool { return r.byDistance || tier == Cooling }
 
 // hand passes the rotation from r on to next in one step, so that no turn is
-// given twice and none is lost. follow(k) is the position in next that comes
+// given twice and none is lost. follow[k] is the position in next that comes
 // after k turns of r, counted from r's position from. The caller is the only
 // writer.
 //
@@ -211,7 +207,7 @@ func (r *ring[T]) ordered(tier Tier) bool { return r.byDistance || tier == Cooli
 // already stands at the turn which r was about to give. A reader that comes
 // too late sees the closed bit and goes on in next, which is complete; readers
 // never wait.
-func (r *ring[T]) hand(next *ring[T], from int, follow func(passed int) int) {
+func (r *ring[T]) hand(next *ring[T], from int, follow []int) {
 	r.heir.Store(next)
 	for {
 		t := r.turn.Load()
@@ -219,7 +215,7 @@ func (r *ring[T]) hand(next *ring[T], from int, follow func(passed int) int) {
 		if n := r.size; n > 0 {
 			passed = (int(t%uint64(n)) - from + n) % n
 		}
-		next.turn.Store(uint64(follow(passed)))
+		next.turn.Store(uint64(follow[passed]))
 		if r.turn.CompareAndSwap(t, t|closed) {
 			return
 		}

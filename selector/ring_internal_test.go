@@ -50,7 +50,7 @@ func TestPicksDuringRebuildKeepSequence(t *testing.T) {
 				old := s.ring.Load()
 				next, from, follow := s.builder.build(old)
 				turns(s, &got, during)
-				old.hand(next, from, func(passed int) int { return follow[passed] })
+				old.hand(next, from, follow)
 				turns(s, &got, 15) // the old rotation forwards these picks
 				s.ring.Store(next)
 				turns(s, &got, 15)
@@ -62,22 +62,8 @@ func TestPicksDuringRebuildKeepSequence(t *testing.T) {
 	}
 }
 
-// Picks made during a handover do not disturb the sequence when peers are added and removed. Set
-// and Change compute the next position differently, so both are tested.
+// Picks made during a handover do not disturb the sequence when peers are added and removed.
 func TestPicksDuringPeerChangeKeepSequence(t *testing.T) {
-	t.Run("Change", func(t *testing.T) { handOverChange(t, (*builder[string]).patch) })
-	t.Run("Set", func(t *testing.T) {
-		handOverChange(t, func(b *builder[string], old *ring[string], e delta[string]) (*ring[string], int, func(int) int) {
-			for _, c := range e.removed {
-				b.peerSet.remove(c)
-			}
-			next, from, follow := b.build(old)
-			return next, from, func(passed int) int { return follow[passed] }
-		})
-	})
-}
-
-func handOverChange(t *testing.T, build func(*builder[string], *ring[string], delta[string]) (*ring[string], int, func(int) int)) {
 	for _, gone := range []string{"", "a", "b", "ac", "de", "abde", "eca"} {
 		for before := range 6 {
 			for during := range 12 {
@@ -100,17 +86,15 @@ func handOverChange(t *testing.T, build func(*builder[string], *ring[string], de
 				want += turns(control, 10)
 
 				got := turns(s, before)
-				var e delta[string]
 				for id := range strings.SplitSeq(gone, "") {
 					if c := s.roster.byID[id]; c != nil {
-						e.removed = append(e.removed, c)
+						s.roster.remove(c)
 					}
 				}
 				x := s.roster.add("x", false, 0) // does not affect the order of the others
 				s.roster.update(x, "x")
-				e.added = append(e.added, x)
 				old := s.ring.Load()
-				next, from, follow := build(&s.builder, old, e)
+				next, from, follow := s.builder.build(old)
 				got += turns(s, during)
 				s.publish(old, next, from, follow)
 				got = strings.ReplaceAll(got+turns(s, 20), "x", "")

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -279,7 +278,6 @@ func TestValuesFollow(t *testing.T) {
 	}
 }
 
-// In a large peer set, Change only marks peers as removed. Callers must never see those peers.
 func TestChangeAmongThousands(t *testing.T) {
 	const n = 2000
 	s := ofStrings("me")
@@ -393,7 +391,7 @@ func TestNoTurnLostOrDoubled(t *testing.T) {
 // Peers join and leave during concurrent picks. The stable peers still get equal shares, and no
 // unknown peer is selected.
 func TestConcurrentChurn(t *testing.T) {
-	for _, n := range []int{20, 1200} { // in a large set, Change shares memory with readers
+	for _, n := range []int{20, 1200} {
 		t.Run(fmt.Sprintf("members=%d", n), func(t *testing.T) { concurrentChurn(t, n) })
 	}
 }
@@ -468,24 +466,6 @@ func picksDoNotAllocate(t *testing.T, s *selector.Selector[string]) {
 		}
 	}); got != 0 {
 		t.Errorf("a walk allocates %v times", got)
-	}
-}
-
-// Changing one peer copies only the position table, at four bytes per entry, and not the peers.
-func TestChangeCopiesLittle(t *testing.T) {
-	const n, changes, most = 10_000, 100, 64 << 10
-	s := ofStrings("me")
-	s.Set(names("p", n))
-	change := func(i int) { s.Change([]string{fmt.Sprint("q", i)}, []string{fmt.Sprint("p", i)}) }
-	change(0) // grows the capacity before measuring
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	for i := range changes {
-		change(1 + i)
-	}
-	runtime.ReadMemStats(&after)
-	if got := (after.TotalAlloc - before.TotalAlloc) / changes; got > most {
-		t.Errorf("a change of one among %d peers takes %d bytes, want at most %d", n, got, most)
 	}
 }
 

@@ -99,10 +99,7 @@ func (s *Selector[T]) All() iter.Seq[T] {
 }
 
 // Len returns the number of peers that this selector may pick, in all tiers.
-func (s *Selector[T]) Len() int {
-	r := s.fresh()
-	return len(r.peers) - r.gone
-}
+func (s *Selector[T]) Len() int { return len(s.fresh().peers) }
 
 // fresh returns the rotation as it must be now: it makes it anew when the peers
 // have changed since, or when a cool-down or a slow start is over.
