@@ -33,9 +33,9 @@ func (s *Selector[T]) rebuild() *ring[T] {
 // of old. resumeAt[k] is the position at which next resumes after k turns of old, counted from
 // there.
 func (s *Selector[T]) publish(old, next *ring[T], from int, resumeAt []int) {
-	old.hand(next, from, resumeAt) // atomically closes old and redirects its picks to next
+	old.handOver(next, from, resumeAt) // atomically closes old and redirects its picks to next
 	s.ring.Store(next)
-	old.heir.Store(nil) // heir is the link to next; drop it, so that old keeps no later ring alive
+	old.successor.Store(nil) // heir is the link to next; drop it, so that old keeps no later ring alive
 }
 
 // build returns the ring that continues the rotation of old. from is the position of old's next
@@ -44,44 +44,44 @@ func (s *Selector[T]) publish(old, next *ring[T], from int, resumeAt []int) {
 func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, resumeAt []int) {
 	ps := b.peerSet
 	ps.builds++
-	next = &ring[T]{version: ps.version.Load(), known: len(ps.byID)}
+	next = &ring[T]{version: ps.version.Load(), totalPeers: len(ps.byID)}
 	// ps.builds is the ID of this build. A place is marked by storing that ID in one of its fields.
 	pool, fallback := b.classify(old, next) // pool holds the peers in the rotation
 	for _, p := range pool {
-		p.pool = ps.builds // marks p as in the new rotation
+		p.pooledIn = ps.builds // marks p as in the new rotation
 	}
 
 	from = old.position()
-	kept := old.upcomingPlaces(from)
-	var removed []*place[T]
+	kept := old.upcomingEntries(from)
+	var removed []*entry[T]
 	for _, p := range kept {
-		p.stays = ps.builds // marks p as in the old rotation
-		if p.pool != ps.builds {
+		p.keptIn = ps.builds // marks p as in the old rotation
+		if p.pooledIn != ps.builds {
 			removed = append(removed, p)
 		}
 	}
-	kept = slices.DeleteFunc(kept, func(p *place[T]) bool { return p.pool != ps.builds })
-	var added []*place[T]
+	kept = slices.DeleteFunc(kept, func(p *entry[T]) bool { return p.pooledIn != ps.builds })
+	var added []*entry[T]
 	for _, p := range pool {
-		if p.stays != ps.builds {
+		if p.keptIn != ps.builds {
 			added = append(added, p)
 		}
 	}
 
-	next.pool = len(pool)
+	next.poolEnd = len(pool)
 	equalShares := allotPositions(pool)
 	if equalShares {
 		next.size = len(pool)
-		next.places = b.interleave(kept, added)
+		next.entries = b.interleave(kept, added)
 	} else {
-		next.places = append(kept, added...)
+		next.entries = append(kept, added...)
 	}
-	next.setPlaces(append(next.places, fallback...))
+	next.setEntries(append(next.entries, fallback...))
 	if !equalShares {
 		b.schedule(old, next, from, len(kept))
 	}
 	if b.policy == ByKey {
-		next.keys = ps.buildHashRing(old, next, removed)
+		next.hashRing = ps.buildHashRing(old, next, removed)
 	}
 	if !b.isRoot && old.size == 0 && next.size > 0 {
 		// Start at a random position. Otherwise many derived selectors with few picks each
@@ -93,11 +93,11 @@ func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, resumeAt []in
 }
 
 // setPlaces sets the places of r and the peers that correspond to them.
-func (r *ring[T]) setPlaces(places []*place[T]) {
-	r.places = places
-	r.peers = make([]T, len(places))
-	for i, p := range places {
-		r.peers[i] = p.seat.peer
+func (r *ring[T]) setEntries(entries []*entry[T]) {
+	r.entries = entries
+	r.peers = make([]T, len(entries))
+	for i, p := range entries {
+		r.peers[i] = p.state.peer
 		p.index = i
 	}
 }
@@ -110,21 +110,21 @@ func (b *builder[T]) setFastPaths(r *ring[T]) {
 		r.salt = b.rand.Uint64()
 	}
 	// r.due is the time at which r must be rebuilt, or 0 for never.
-	r.steady = b.isRoot && r.due == 0
-	r.plain = r.steady && r.size > 0 && !b.policy.isRandom()
-	if r.plain && r.slots == nil {
-		r.quick = r.peers[:r.size]
+	r.stable = b.isRoot && r.expires == 0
+	r.inOrder = r.stable && r.size > 0 && !b.policy.isRandom()
+	if r.inOrder && r.slots == nil {
+		r.fastPeers = r.peers[:r.size]
 	}
 }
 
 // interleave merges added into kept at random, keeping the order of both. Each interleaving is
 // equally likely. So a new peer's wait is uniform over the rotation, and a peer that comes and
 // goes gets its fair share whatever its timing.
-func (b *builder[T]) interleave(kept, added []*place[T]) []*place[T] {
+func (b *builder[T]) interleave(kept, added []*entry[T]) []*entry[T] {
 	if len(added) == 0 {
 		return kept
 	}
-	out := make([]*place[T], 0, len(kept)+len(added))
+	out := make([]*entry[T], 0, len(kept)+len(added))
 	for len(kept) > 0 && len(added) > 0 {
 		if b.rand.IntN(len(kept)+len(added)) < len(added) {
 			out = append(out, added[0])
@@ -139,10 +139,10 @@ func (b *builder[T]) interleave(kept, added []*place[T]) []*place[T] {
 
 // upcomingPlaces returns the entries in r's rotation, in the order of their next turns from
 // position at on.
-func (r *ring[T]) upcomingPlaces(at int) []*place[T] {
-	out := make([]*place[T], 0, r.pool)
+func (r *ring[T]) upcomingEntries(at int) []*entry[T] {
+	out := make([]*entry[T], 0, r.poolEnd)
 	for i := range r.rotation(at) {
-		out = append(out, r.places[i])
+		out = append(out, r.entries[i])
 	}
 	return out
 }
@@ -154,8 +154,8 @@ func (r *ring[T]) resumePositions(next *ring[T], at int, build uint64) []int {
 	out[0] = next.position()
 	positions := next.positionsByPeer()
 	for k := range r.size {
-		p := r.places[r.owner(r.wrap(at, k))]
-		if p.pool != build { // p is not in the rotation of next
+		p := r.entries[r.peerAt(r.wrap(at, k))]
+		if p.pooledIn != build { // p is not in the rotation of next
 			out[k+1] = out[k]
 			continue
 		}
@@ -163,8 +163,8 @@ func (r *ring[T]) resumePositions(next *ring[T], at int, build uint64) []int {
 			out[k+1] = p.index + 1
 			continue
 		}
-		out[k+1] = positions[p.first+min(p.seen, p.count-1)] + 1
-		p.seen++
+		out[k+1] = positions[p.firstPosition+min(p.seenPositions, p.positions-1)] + 1
+		p.seenPositions++
 	}
 	return out
 }
@@ -177,21 +177,21 @@ func (r *ring[T]) positionsByPeer() []int {
 		return nil
 	}
 	n := 0
-	for _, p := range r.places[:r.pool] {
-		p.first = n
-		p.seen = 0
-		n += p.count
+	for _, p := range r.entries[:r.poolEnd] {
+		p.firstPosition = n
+		p.seenPositions = 0
+		n += p.positions
 	}
 	out := make([]int, n)
 	at := r.position()
 	for k := range r.slots {
 		pos := r.wrap(at, k)
-		p := r.places[r.slots[pos]]
-		out[p.first+p.seen] = pos
-		p.seen++
+		p := r.entries[r.slots[pos]]
+		out[p.firstPosition+p.seenPositions] = pos
+		p.seenPositions++
 	}
-	for _, p := range r.places[:r.pool] {
-		p.seen = 0
+	for _, p := range r.entries[:r.poolEnd] {
+		p.seenPositions = 0
 	}
 	return out
 }

@@ -19,7 +19,7 @@ type Cursor[T any] struct {
 // follows later changes of the peers.
 func (s *Selector[T]) Cursor() *Cursor[T] {
 	c := &Cursor[T]{selector: s, ring: new(ring[T])}
-	c.switchTo(s.fresh()) // fresh returns the selector's current ring
+	c.switchTo(s.currentRing()) // fresh returns the selector's current ring
 	if n := c.ring.size; n > 0 {
 		c.pos = rand.IntN(n)
 	}
@@ -37,23 +37,23 @@ func (c *Cursor[T]) Next() (T, error) {
 
 // nextSlow is the slow path of Next: for the end of a round, a new ring, weights or slow start.
 func (c *Cursor[T]) nextSlow() (T, error) {
-	if r := c.selector.fresh(); r != c.ring {
+	if r := c.selector.currentRing(); r != c.ring {
 		c.switchTo(r)
 	}
 	r := c.ring
 	if r.size == 0 {
 		var zero T
-		return zero, r.none() // ErrNoPeers or a *NoMatchError
+		return zero, r.noPeerError() // ErrNoPeers or a *NoMatchError
 	}
 	if c.pos >= r.size {
 		c.pos = 0
 	}
 	at := c.pos
 	c.pos++
-	if r.cold { // some peer is in slow start
+	if r.slowStart { // some peer is in slow start
 		at = c.selector.applySlowStart(r, at, rand.Uint64())
 	}
-	return r.peers[r.owner(at)], nil
+	return r.peers[r.peerAt(at)], nil
 }
 
 // switchTo moves the cursor to another ring without losing its progress. It continues with the
@@ -65,7 +65,7 @@ func (c *Cursor[T]) switchTo(to *ring[T]) {
 	at := c.pos
 	c.ring = to
 	c.pos = 0
-	c.fastPeers = to.quick // empty with weights, slow start or a random policy
+	c.fastPeers = to.fastPeers // empty with weights, slow start or a random policy
 	if to.size == 0 || old.size == 0 {
 		return
 	}
@@ -76,16 +76,16 @@ func (c *Cursor[T]) switchTo(to *ring[T]) {
 		c.pos = to.positionAfter(old.markBefore(at))
 		return
 	}
-	if i := to.positionOf(old.places[old.owner(at)]); i >= 0 { // the usual case
+	if i := to.positionOf(old.entries[old.peerAt(at)]); i >= 0 { // the usual case
 		c.pos = i
 		return
 	}
-	positions := make(map[*place[T]]int, to.pool)
+	positions := make(map[*entry[T]]int, to.poolEnd)
 	for i := range to.size {
-		positions[to.places[to.owner(i)]] = i
+		positions[to.entries[to.peerAt(i)]] = i
 	}
 	for k := 1; k < old.size; k++ {
-		if i, ok := positions[old.places[old.owner(old.wrap(at, k))]]; ok {
+		if i, ok := positions[old.entries[old.peerAt(old.wrap(at, k))]]; ok {
 			c.pos = i
 			return
 		}
@@ -94,9 +94,9 @@ func (c *Cursor[T]) switchTo(to *ring[T]) {
 
 // positionOf returns the first position of the peer with the entry p, or -1 if that peer is
 // not in the rotation.
-func (r *ring[T]) positionOf(p *place[T]) int {
+func (r *ring[T]) positionOf(p *entry[T]) int {
 	for i := range r.size {
-		if r.places[r.owner(i)] == p {
+		if r.entries[r.peerAt(i)] == p {
 			return i
 		}
 	}

@@ -24,7 +24,7 @@ func (s *Selector[T]) Where(name string, match func(T) bool) *Selector[T] {
 	}
 	// s.roster is the peerSet, which holds the peers and the cache of derived selectors.
 	// The length prefix keeps one name from colliding with a chain of two filters.
-	return s.roster.derive(s.name+" where "+strconv.Itoa(len(name))+":"+name, s.policy, combined)
+	return s.peerSet.derive(s.name+" where "+strconv.Itoa(len(name))+":"+name, s.policy, combined)
 }
 
 // With returns a selector of the peers of s with the policy p. Like Where it may be
@@ -33,7 +33,7 @@ func (s *Selector[T]) With(p Policy) *Selector[T] {
 	if p == s.policy {
 		return s
 	}
-	return s.roster.derive(s.name+" with "+p.String(), p, s.builder.match)
+	return s.peerSet.derive(s.name+" with "+p.String(), p, s.builder.match)
 }
 
 // maxDerived is the number of derived selectors that are cached by name.
@@ -48,7 +48,7 @@ func (ps *peerSet[T]) derive(name string, p Policy, match func(T) bool) *Selecto
 	if s == nil {
 		if len(ps.derived) >= maxDerived {
 			oldest := slices.MinFunc(slices.Collect(maps.Values(ps.derived)), func(a, b *Selector[T]) int {
-				return cmp.Compare(a.asked, b.asked)
+				return cmp.Compare(a.lastLookup, b.lastLookup)
 			})
 			delete(ps.derived, oldest.name)
 		}
@@ -57,7 +57,7 @@ func (ps *peerSet[T]) derive(name string, p Policy, match func(T) bool) *Selecto
 	}
 	// ps.asks counts all lookups. s.asked is that count at the last lookup of s, so the least
 	// recently used selector has the lowest value.
-	ps.asks++
-	s.asked = ps.asks
+	ps.lookups++
+	s.lastLookup = ps.lookups
 	return s
 }

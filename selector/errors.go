@@ -36,9 +36,9 @@ func (e *NoMatchError) Unwrap() error { return ErrNoMatch }
 
 // none returns the error for a pick that found no peer in r, a snapshot of a selector's peers.
 // r.known counts all peers, matching or not.
-func (r *ring[T]) none() error {
-	if r.known == 0 {
+func (r *ring[T]) noPeerError() error {
+	if r.totalPeers == 0 {
 		return ErrNoPeers
 	}
-	return &NoMatchError{Peers: r.known, Matching: len(r.peers)}
+	return &NoMatchError{Peers: r.totalPeers, Matching: len(r.peers)}
 }

@@ -27,23 +27,23 @@ type Standing[T any] struct {
 func (s *Selector[T]) Explain(w Want) []Standing[T] {
 	// r is the current snapshot of the rotation. r.places holds an entry for each of its peers,
 	// and the field seat of an entry is the state of that peer in ps.
-	r := s.fresh()
-	ps := s.roster
+	r := s.currentRing()
+	ps := s.peerSet
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
-	order := r.from(s.upcoming(r, w.Exclude))
+	order := r.failoverOrder(s.upcoming(r, w.Exclude))
 	if s.picksByKey(w) {
 		order = r.keyOrder(w.Key, w.Exclude)
 	}
 	now := ps.now()
 	out := make([]Standing[T], 0, len(ps.byID))
-	shown := make(map[*peerState[T]]bool, len(r.places))
+	shown := make(map[*peerState[T]]bool, len(r.entries))
 	add := func(i int) *Standing[T] {
-		p := r.places[i]
-		shown[p.seat] = true
-		st := p.seat.standing()
+		p := r.entries[i]
+		shown[p.state] = true
+		st := p.state.standing()
 		st.Tier = r.tier(i)
-		st.Load = int(p.load.Load())
+		st.Load = int(p.inFlight.Load())
 		out = append(out, st)
 		return &out[len(out)-1]
 	}
@@ -54,7 +54,7 @@ func (s *Selector[T]) Explain(w Want) []Standing[T] {
 		st.Share = shares[i]
 		st.Why = s.reason(r, i, now)
 	}
-	for i := range r.from(0, 0, nil) { // all peers of r
+	for i := range r.failoverOrder(0, 0, nil) { // all peers of r
 		if r.excludes(i, w.Exclude) {
 			add(i).Why = "excluded by the caller"
 		}
@@ -89,7 +89,7 @@ func (state *peerState[T]) standing() Standing[T] {
 // without taking the turn. It also returns exclude, so that its results can be passed directly
 // to [ring.from], which iterates over the peers from that position.
 func (s *Selector[T]) upcoming(r *ring[T], exclude []string) (at int, t uint64, _ []string) {
-	t = r.turn.Load() &^ closed // clear the flag bit that marks a replaced ring
+	t = r.turn.Load() &^ closedBit // clear the flag bit that marks a replaced ring
 	if r.size == 0 {
 		return 0, t, exclude
 	}
@@ -108,8 +108,8 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 		switch {
 		case r.excludes(i, exclude):
 			continue
-		case r.keys != nil: // a hash ring
-			out[i] = float64(r.keys.peerPoints[i])
+		case r.hashRing != nil: // a hash ring
+			out[i] = float64(r.hashRing.peerPoints[i])
 		case r.counts != nil: // a weighted rotation
 			out[i] = float64(r.counts[i])
 		default:
@@ -121,8 +121,8 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 		// The whole rotation is excluded, so the best tier outside it gets the turns. r.rest
 		// yields those fallback peers. In a tier that is ordered by preference, the first gets all.
 		var tier Tier
-		for i := range r.rest(0, exclude) {
-			if sum > 0 && (r.tier(i) != tier || r.ordered(tier)) {
+		for i := range r.fallbacks(0, exclude) {
+			if sum > 0 && (r.tier(i) != tier || r.isRanked(tier)) {
 				break
 			}
 			tier = r.tier(i)
@@ -138,8 +138,8 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 
 // reason returns Standing.Why for peer i of r. The caller holds peerSet.mu.
 func (s *Selector[T]) reason(r *ring[T], i int, now time.Duration) string {
-	state := r.places[i].seat
-	ps := s.roster
+	state := r.entries[i].state
+	ps := s.peerSet
 	switch r.tier(i) {
 	case Cooling:
 		failed := "a failed request"
@@ -157,7 +157,7 @@ func (s *Selector[T]) reason(r *ring[T], i int, now time.Duration) string {
 		}
 		return "on standby"
 	}
-	if i >= r.pool { // outside the rotation
+	if i >= r.poolEnd { // outside the rotation
 		if s.policy == Nearest {
 			return "live, but farther than others"
 		}

@@ -19,12 +19,12 @@ func (s *Selector[T]) NextFor(key string) (T, error) {
 	if s.policy != ByKey || key == "" {
 		return s.Next()
 	}
-	r := s.fresh() // the current snapshot of the peers
+	r := s.currentRing() // the current snapshot of the peers
 	if i := s.peerForKey(r, key, nil); i >= 0 {
 		return r.peers[i], nil
 	}
 	var zero T
-	return zero, r.none() // ErrNoPeers or a *NoMatchError
+	return zero, r.noPeerError() // ErrNoPeers or a *NoMatchError
 }
 
 // picksByKey reports whether a pick with the options w uses consistent hashing of w.Key.
@@ -37,26 +37,26 @@ func (s *Selector[T]) picksByKey(w Want) bool { return s.policy == ByKey && w.Ke
 // r is a snapshot of the selector's peers. Its first r.pool peers are in the rotation, and
 // r.keys is their hash ring. r.places holds the entry of each peer, whose seat is the peer's state.
 func (s *Selector[T]) peerForKey(r *ring[T], key string, exclude []string) int {
-	if r.pool == 0 {
+	if r.poolEnd == 0 {
 		return -1
 	}
-	owner := r.keys.owner(key)
-	load := s.load.Load()
-	sticky := !s.roster.cfg.Overflow
+	owner := r.hashRing.owner(key)
+	load := s.inFlight.Load()
+	sticky := !s.peerSet.cfg.Overflow
 	ownerHasCapacity := load <= 0 || sticky || r.hasCapacity(owner, load)
 	if len(exclude) == 0 && ownerHasCapacity {
 		return owner
 	}
 	overloaded := -1 // the first peer that was skipped only for its load
-	w := r.keys.walk(key)
-	for range probes * r.keys.numPoints {
+	w := r.hashRing.walk(key)
+	for range probes * r.hashRing.numPoints {
 		i := w.step()
 		if r.excludes(i, exclude) {
 			continue
 		}
 		if sticky || r.hasCapacity(i, load) {
 			// A busy peer is better than an idle one that fails clearly more requests.
-			if overloaded >= 0 && s.roster.failsMore(r.places[i].seat, r.places[overloaded].seat) {
+			if overloaded >= 0 && s.peerSet.failsMore(r.entries[i].state, r.entries[overloaded].state) {
 				return overloaded
 			}
 			return i
@@ -67,7 +67,7 @@ func (s *Selector[T]) peerForKey(r *ring[T], key string, exclude []string) int {
 	}
 	if overloaded < 0 {
 		// The whole rotation is excluded. r.rest yields the peers outside it.
-		for i := range r.rest(hash(keySeed, key), exclude) {
+		for i := range r.fallbacks(hash(keySeed, key), exclude) {
 			return i
 		}
 	}
@@ -77,9 +77,9 @@ func (s *Selector[T]) peerForKey(r *ring[T], key string, exclude []string) int {
 // hasCapacity reports whether one more request keeps peer i within 5/4 of its share of the
 // requests in flight, rounded up. load is the number of requests in flight to all peers.
 func (r *ring[T]) hasCapacity(i int, load int64) bool {
-	peerLoad := r.places[i].load.Load()
-	peerPoints := int64(r.keys.peerPoints[i])
-	allPoints := int64(r.keys.numPoints)
+	peerLoad := r.entries[i].inFlight.Load()
+	peerPoints := int64(r.hashRing.peerPoints[i])
+	allPoints := int64(r.hashRing.numPoints)
 	// This is peerLoad < 5/4 * (load+1) * peerPoints/allPoints, without division.
 	return 4*allPoints*peerLoad < 5*(load+1)*peerPoints
 }
@@ -88,10 +88,10 @@ func (r *ring[T]) hasCapacity(i int, load int64) bool {
 // rotation, in the order in which they follow key on the hash ring, and then the others.
 func (r *ring[T]) keyOrder(key string, exclude []string) iter.Seq[int] {
 	return func(yield func(int) bool) {
-		if r.pool > 0 {
-			seen := newBits(r.pool)
-			w := r.keys.walk(key)
-			for unseen := r.pool; unseen > 0; {
+		if r.poolEnd > 0 {
+			seen := newBitset(r.poolEnd)
+			w := r.hashRing.walk(key)
+			for unseen := r.poolEnd; unseen > 0; {
 				i := w.step()
 				if isNew := seen.add(i); isNew {
 					if !r.excludes(i, exclude) && !yield(i) {
@@ -101,7 +101,7 @@ func (r *ring[T]) keyOrder(key string, exclude []string) iter.Seq[int] {
 				}
 			}
 		}
-		for i := range r.rest(hash(keySeed, key), exclude) {
+		for i := range r.fallbacks(hash(keySeed, key), exclude) {
 			if !yield(i) {
 				return
 			}
@@ -111,40 +111,40 @@ func (r *ring[T]) keyOrder(key string, exclude []string) iter.Seq[int] {
 
 // buildHashRing returns the hash ring for the snapshot next, derived from that of the previous
 // snapshot old. removedPeers lists the peers that have left the rotation. The caller holds ps.mu.
-func (ps *peerSet[T]) buildHashRing(old, next *ring[T], removedPeers []*place[T]) *hashRing {
+func (ps *peerSet[T]) buildHashRing(old, next *ring[T], removedPeers []*entry[T]) *hashRing {
 	sum := 0.0
 	for i := range next.rotation(0) {
-		sum += float64(next.places[i].seat.weight)
+		sum += float64(next.entries[i].state.weight)
 	}
 	// unit is the weight that gets pointsPerPeer points. Changing unit moves keys of all
 	// peers. So unit is a power of eight, which changes only when the mean weight passes 5.7, 45,
 	// 362 and so on.
-	mean := sum / float64(next.pool)
+	mean := sum / float64(next.poolEnd)
 	unit := math.Exp2(3 * math.Floor((math.Log2(mean)+0.5)/3))
 	var removed []point
-	added := make([]point, 0, pointsPerPeer*max(1, next.pool-old.pool))
-	setPoints := func(p *place[T], points int) {
+	added := make([]point, 0, pointsPerPeer*max(1, next.poolEnd-old.poolEnd))
+	setPoints := func(p *entry[T], points int) {
 		for k := points; k < p.points; k++ {
-			removed = append(removed, pointOf(p.seat.idHash, k, p.seat.serial))
+			removed = append(removed, pointOf(p.state.idHash, k, p.state.serial))
 		}
 		for k := p.points; k < points; k++ {
-			added = append(added, pointOf(p.seat.idHash, k, p.seat.serial))
+			added = append(added, pointOf(p.state.idHash, k, p.state.serial))
 		}
 		p.points = points
 	}
 	for _, p := range removedPeers {
 		setPoints(p, 0)
 	}
-	peerPoints := make([]uint32, next.pool)
+	peerPoints := make([]uint32, next.poolEnd)
 	peerIndex := make([]uint32, ps.nextSerial)
 	for i := range next.rotation(0) {
-		p := next.places[i]
-		points := int(pointsPerPeer * float64(p.seat.weight) / unit)
+		p := next.entries[i]
+		points := int(pointsPerPeer * float64(p.state.weight) / unit)
 		setPoints(p, min(max(1, points), 100*pointsPerPeer))
 		peerPoints[i] = uint32(p.points)
-		peerIndex[p.seat.serial] = uint32(i)
+		peerIndex[p.state.serial] = uint32(i)
 	}
-	previous := old.keys
+	previous := old.hashRing
 	if previous == nil {
 		previous = &hashRing{}
 	}

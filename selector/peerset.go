@@ -41,7 +41,7 @@ type peerSet[T any] struct {
 
 	// asks counts the lookups in derived. Each lookup stores the count in Selector.asked, so the
 	// selector with the lowest value is the least recently used one.
-	asks uint64
+	lookups uint64
 }
 
 // peerState is the state of one peer, from the Set or Change that adds it to the one that
@@ -70,7 +70,7 @@ type peerState[T any] struct {
 	cooldowns int           // number of cool-downs since the last success
 	// cooldownFailures counts the failure that started the latest cool-down, and those during it.
 	cooldownFailures int64
-	buildPlace       *place[T] // the peer's entry in the ring being built
+	buildEntry       *entry[T] // the peer's entry in the ring being built
 	build            uint64    // value of peerSet.builds for which buildPlace is valid
 }
 
@@ -95,7 +95,7 @@ func (ps *peerSet[T]) now() time.Duration { return time.Since(ps.start) }
 // selector returns a new selector over ps. The empty name creates the root selector, whose ring
 // Set rebuilds at once. A derived selector rebuilds its ring on the first pick after a change.
 func (ps *peerSet[T]) selector(name string, p Policy, match func(T) bool) *Selector[T] {
-	s := &Selector[T]{roster: ps, name: name, policy: p}
+	s := &Selector[T]{peerSet: ps, name: name, policy: p}
 	s.builder = builder[T]{
 		peerSet: ps, isRoot: name == "", policy: p, match: match,
 		rand: rand.New(rand.NewPCG(ps.seed, hash(ps.seed, name))),
@@ -112,7 +112,7 @@ func (ps *peerSet[T]) selector(name string, p Policy, match func(T) bool) *Selec
 // peers does not matter. If several have the same ID, the last one is used. When Set has
 // returned, removed peers are not picked any more.
 func (s *Selector[T]) Set(peers []T) {
-	ps := s.roster
+	ps := s.peerSet
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	ps.replace(peers)
@@ -124,7 +124,7 @@ func (s *Selector[T]) Set(peers []T) {
 // Change adds or replaces the peers in upserts, and removes the peers whose IDs are in
 // removeIDs. The result is the same as that of [Selector.Set] with the full list.
 func (s *Selector[T]) Change(upserts []T, removeIDs []string) {
-	ps := s.roster
+	ps := s.peerSet
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	for _, id := range removeIDs {
@@ -147,9 +147,9 @@ func (s *Selector[T]) Change(upserts []T, removeIDs []string) {
 // the zone's peers are live. Without SetHome, a zone that has lost most of its peers looks like
 // a small healthy zone, and its last peer gets every request.
 func (s *Selector[T]) SetHome(size int) {
-	s.roster.mu.Lock()
-	defer s.roster.mu.Unlock()
-	s.roster.homeZoneSize = size
+	s.peerSet.mu.Lock()
+	defer s.peerSet.mu.Unlock()
+	s.peerSet.homeZoneSize = size
 }
 
 // notifyWaiters wakes the callers of NextWait. The caller holds ps.mu.

@@ -28,7 +28,7 @@ import (
 // Under [ByKey], a cool-down moves the peer's keys only after three failures in a row: either
 // three during this cool-down, including the one that started it, or three outside any cool-down.
 func (s *Selector[T]) Report(peer T, err error, latency time.Duration) {
-	ps := s.roster // the peerSet that s shares with related selectors
+	ps := s.peerSet // the peerSet that s shares with related selectors
 	id := ps.cfg.ID(peer)
 	ps.mu.Lock()
 	state := ps.byID[id]
@@ -46,7 +46,7 @@ func (s *Selector[T]) Tally(yield func(peer T, requests, failed int)) {
 		requests, failed int64
 	}
 	var all []count
-	ps := s.roster
+	ps := s.peerSet
 	ps.mu.Lock()
 	for _, state := range ps.sortedPeers() {
 		failed := state.stats.failed.Swap(0)
@@ -132,7 +132,7 @@ func (ps *peerSet[T]) recordFailure(state *peerState[T], now time.Duration) {
 
 // Strained reports whether the peers answer twice as slowly as usual, because they or the
 // servers behind them are overloaded. Callers should then shed optional requests.
-func (s *Selector[T]) Strained() bool { return s.roster.strained() }
+func (s *Selector[T]) Strained() bool { return s.peerSet.strained() }
 
 func (ps *peerSet[T]) strained() bool { return ps.latency.mean() > strainRatio*ps.baseline.mean() }
 

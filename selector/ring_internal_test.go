@@ -48,9 +48,9 @@ func TestPicksDuringRebuildKeepSequence(t *testing.T) {
 
 				turns(s, &got, before)
 				old := s.ring.Load()
-				next, from, follow := s.builder.build(old)
+				next, from, resumeAt := s.builder.build(old)
 				turns(s, &got, during)
-				old.hand(next, from, follow)
+				old.handOver(next, from, resumeAt)
 				turns(s, &got, 15) // the old rotation forwards these picks
 				s.ring.Store(next)
 				turns(s, &got, 15)
@@ -87,16 +87,16 @@ func TestPicksDuringPeerChangeKeepSequence(t *testing.T) {
 
 				got := turns(s, before)
 				for id := range strings.SplitSeq(gone, "") {
-					if c := s.roster.byID[id]; c != nil {
-						s.roster.remove(c)
+					if c := s.peerSet.byID[id]; c != nil {
+						s.peerSet.remove(c)
 					}
 				}
-				x := s.roster.add("x", false, 0) // does not affect the order of the others
-				s.roster.update(x, "x")
+				x := s.peerSet.add("x", false, 0) // does not affect the order of the others
+				s.peerSet.update(x, "x")
 				old := s.ring.Load()
-				next, from, follow := s.builder.build(old)
+				next, from, resumeAt := s.builder.build(old)
 				got += turns(s, during)
-				s.publish(old, next, from, follow)
+				s.publish(old, next, from, resumeAt)
 				got = strings.ReplaceAll(got+turns(s, 20), "x", "")
 				if !strings.HasPrefix(got, want) {
 					t.Fatalf("removing %q with %d picks before the rebuild and %d during it: picks = %s, want the prefix %s", gone, before, during, got, want)
@@ -138,14 +138,14 @@ func TestLatencyCountDoesNotOverflow(t *testing.T) {
 				slow++
 			}
 		}
-		if l := &s.roster.latency; slow > 100 || !l.hasSamples() || math.IsNaN(l.mean()) {
+		if l := &s.peerSet.latency; slow > 100 || !l.hasSamples() || math.IsNaN(l.mean()) {
 			t.Errorf("%s: the slow peer got %d of 3000 picks, mean latency = %v, hasSamples = %v, want at most 100 and a valid mean", when, slow, l.mean(), l.hasSamples())
 		}
 	}
 	run("at first")
-	s.roster.latency.count.Add(math.MaxInt32) // simulates that many reports
+	s.peerSet.latency.count.Add(math.MaxInt32) // simulates that many reports
 	run("after 2^31 reports")
-	s.roster.latency.count.Add(math.MaxInt32 - 3500)
+	s.peerSet.latency.count.Add(math.MaxInt32 - 3500)
 	run("after 2^32 reports")
 	run("and later")
 }
@@ -153,10 +153,10 @@ func TestLatencyCountDoesNotOverflow(t *testing.T) {
 func TestFailureCountDoesNotOverflow(t *testing.T) {
 	s := New(Config[string]{ID: func(p string) string { return p }})
 	s.Set([]string{"a", "b"})
-	met := &s.roster.byID["a"].stats
-	met.consecutiveFailures.Store(math.MaxInt32)
+	stats := &s.peerSet.byID["a"].stats
+	stats.consecutiveFailures.Store(math.MaxInt32)
 	s.Report("a", io.EOF, 0)
-	if n := met.consecutiveFailures.Load(); n <= math.MaxInt32 {
+	if n := stats.consecutiveFailures.Load(); n <= math.MaxInt32 {
 		t.Errorf("consecutiveFailures = %d, want more than MaxInt32", n)
 	}
 }
@@ -167,7 +167,7 @@ func TestSerialNumbersAreReused(t *testing.T) {
 	for i := range 10 {
 		s.Set([]string{fmt.Sprint(i)})
 	}
-	if n := s.roster.nextSerial; n != 2 {
+	if n := s.peerSet.nextSerial; n != 2 {
 		t.Errorf("nextSerial = %d after repeatedly replacing one peer, want 2", n)
 	}
 }

@@ -11,17 +11,17 @@ import (
 // Selectors made by Where and With share the peers and the reports about them. Each has
 // its own filter, policy, rotation and load.
 type Selector[T any] struct {
-	ring atomic.Pointer[ring[T]]
-	load atomic.Int64 // turns taken and not done
+	ring     atomic.Pointer[ring[T]]
+	inFlight atomic.Int64 // turns taken and not done
 
-	roster *roster[T]
-	name   string // among the selectors of the roster, "" is the first
-	policy Policy
+	peerSet *peerSet[T]
+	name    string // among the selectors of the roster, "" is the first
+	policy  Policy
 
 	sideTurns sideTurns
 
-	builder builder[T]
-	asked   uint64 // when, by roster.asks; guarded by roster.mu
+	builder    builder[T]
+	lastLookup uint64 // when, by roster.asks; guarded by roster.mu
 }
 
 // New returns a selector without peers. It panics if cfg.ID is nil. If a field of cfg lacks another
@@ -31,7 +31,7 @@ func New[T any](cfg Config[T]) *Selector[T] {
 		panic("selector: Config.ID is nil: set it to a function that returns a peer's ID")
 	}
 	cfg.warnIgnored()
-	return newRoster(cfg.withDefaults()).selector("", cfg.Policy, nil)
+	return newPeerSet(cfg.withDefaults()).selector("", cfg.Policy, nil)
 }
 
 // warnIgnored logs the fields that lack another. Those that only Policy ignores are not among
@@ -57,31 +57,31 @@ func (c Config[T]) warnIgnored() {
 func (s *Selector[T]) Next() (T, error) {
 	// This is take, twice: for equal turns, and for turns by weight.
 	r := s.ring.Load()
-	for peers := r.quick; len(peers) != 0; peers = r.quick {
+	for peers := r.fastPeers; len(peers) != 0; peers = r.fastPeers {
 		t := r.turn.Add(1) - 1
 		if int64(t) >= 0 { // t < closed
 			return peers[t%uint64(len(peers))], nil
 		}
-		r = s.after(r)
+		r = s.successorOf(r)
 	}
-	for r.plain {
+	for r.inOrder {
 		t := r.turn.Add(1) - 1
 		if int64(t) >= 0 {
-			return r.peers[r.owner(int(t%uint64(r.size)))], nil
+			return r.peers[r.peerAt(int(t%uint64(r.size)))], nil
 		}
-		r = s.after(r)
+		r = s.successorOf(r)
 	}
-	return s.next()
+	return s.nextSlow()
 }
 
 // next is Next when there is more to it than a turn.
-func (s *Selector[T]) next() (T, error) {
-	r, at, _ := s.choose(s.fresh(), nil)
+func (s *Selector[T]) nextSlow() (T, error) {
+	r, at, _ := s.choose(s.currentRing(), nil)
 	if at < 0 {
-		var nobody T
-		return nobody, r.none()
+		var zero T
+		return zero, r.noPeerError()
 	}
-	return r.peers[r.owner(at)], nil
+	return r.peers[r.peerAt(at)], nil
 }
 
 // All yields the next peer, and then every other peer once, to be tried if the first does
@@ -89,8 +89,8 @@ func (s *Selector[T]) next() (T, error) {
 // range over All takes one turn, and does not see later changes of the peers.
 func (s *Selector[T]) All() iter.Seq[T] {
 	return func(yield func(T) bool) {
-		r, at, t := s.choose(s.fresh(), nil)
-		for i := range r.from(at, t, nil) {
+		r, at, t := s.choose(s.currentRing(), nil)
+		for i := range r.failoverOrder(at, t, nil) {
 			if !yield(r.peers[i]) {
 				return
 			}
@@ -99,31 +99,31 @@ func (s *Selector[T]) All() iter.Seq[T] {
 }
 
 // Len returns the number of peers that this selector may pick, in all tiers.
-func (s *Selector[T]) Len() int { return len(s.fresh().peers) }
+func (s *Selector[T]) Len() int { return len(s.currentRing().peers) }
 
 // fresh returns the rotation as it must be now: it makes it anew when the peers
 // have changed since, or when a cool-down or a slow start is over.
-func (s *Selector[T]) fresh() *ring[T] {
-	if r := s.ring.Load(); r.steady {
+func (s *Selector[T]) currentRing() *ring[T] {
+	if r := s.ring.Load(); r.stable {
 		return r
 	}
 	return s.refresh()
 }
 
 func (s *Selector[T]) refresh() *ring[T] {
-	r, x := s.ring.Load(), s.roster
-	if s.name != "" && r.version != x.version.Load() {
-		x.mu.Lock()
-		defer x.mu.Unlock()
-		if r = s.ring.Load(); r.version != x.version.Load() {
+	r, ps := s.ring.Load(), s.peerSet
+	if s.name != "" && r.version != ps.version.Load() {
+		ps.mu.Lock()
+		defer ps.mu.Unlock()
+		if r = s.ring.Load(); r.version != ps.version.Load() {
 			r = s.rebuild()
 		}
 		return r
 	}
 	// Being late here is no fault, so whoever finds the lock taken goes on.
-	if r.due != 0 && x.now() >= r.due && x.mu.TryLock() {
-		defer x.mu.Unlock()
-		if r = s.ring.Load(); r.due != 0 && x.now() >= r.due {
+	if r.expires != 0 && ps.now() >= r.expires && ps.mu.TryLock() {
+		defer ps.mu.Unlock()
+		if r = s.ring.Load(); r.expires != 0 && ps.now() >= r.expires {
 			r = s.rebuild()
 		}
 	}

@@ -23,14 +23,14 @@ type Turn[T any] struct {
 	Tier Tier
 
 	selector *Selector[T] // selector.roster is the shared peerSet
-	place    *place[T]    // the peer's entry in the selector; place.seat is the peer's state
+	entry    *entry[T]    // the peer's entry in the selector; place.seat is the peer's state
 }
 
 // Take picks a peer like Next, or like NextFor if w has a key, and counts a request to it
 // until [Turn.Done] or [Turn.Cancel]. A pick with exclusions rotates over the peers that it allows, and
 // uses up no turn of other picks. If all are excluded, the error is a *NoMatchError.
 func (s *Selector[T]) Take(w Want) (Turn[T], error) {
-	r := s.fresh() // the current snapshot of the rotation
+	r := s.currentRing() // the current snapshot of the rotation
 	i := 0
 	if s.picksByKey(w) {
 		i = s.peerForKey(r, w.Key, w.Exclude)
@@ -41,26 +41,26 @@ func (s *Selector[T]) Take(w Want) (Turn[T], error) {
 		i = r.peerForTurn(at, t, w.Exclude)
 	}
 	if i < 0 {
-		return Turn[T]{}, r.none() // ErrNoPeers or a *NoMatchError
+		return Turn[T]{}, r.noPeerError() // ErrNoPeers or a *NoMatchError
 	}
-	p := r.places[i]
-	p.load.Add(1)
-	s.load.Add(1)
-	return Turn[T]{Peer: r.peers[i], Tier: r.tier(i), selector: s, place: p}, nil
+	p := r.entries[i]
+	p.inFlight.Add(1)
+	s.inFlight.Add(1)
+	return Turn[T]{Peer: r.peers[i], Tier: r.tier(i), selector: s, entry: p}, nil
 }
 
 // Done ends the turn and reports its result, as [Selector.Report] does. Call either Done
 // or Cancel, once.
 func (t Turn[T]) Done(err error, latency time.Duration) {
-	t.place.load.Add(-1)
-	t.selector.load.Add(-1)
-	t.selector.roster.report(t.place.seat, err, latency)
+	t.entry.inFlight.Add(-1)
+	t.selector.inFlight.Add(-1)
+	t.selector.peerSet.report(t.entry.state, err, latency)
 }
 
 // Cancel ends the turn without a result, for example because the caller gave up.
 func (t Turn[T]) Cancel() {
-	t.place.load.Add(-1)
-	t.selector.load.Add(-1)
+	t.entry.inFlight.Add(-1)
+	t.selector.inFlight.Add(-1)
 }
 
 // Order yields the next peer and then the others, in failover order and each with its tier. It
@@ -69,7 +69,7 @@ func (t Turn[T]) Cancel() {
 // request as in flight.
 func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 	return func(yield func(T, Tier) bool) {
-		r := s.fresh()
+		r := s.currentRing()
 		var order iter.Seq[int]
 		if s.picksByKey(w) {
 			order = r.keyOrder(w.Key, w.Exclude)
@@ -77,7 +77,7 @@ func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 			var at int
 			var t uint64
 			r, at, t = s.choose(r, w.Exclude)
-			order = r.from(at, t, w.Exclude)
+			order = r.failoverOrder(at, t, w.Exclude)
 		}
 		for i := range order {
 			if !yield(r.peers[i], r.tier(i)) {
@@ -95,7 +95,7 @@ func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 // the turn. A pick with exclusions takes its turn from sideTurns instead.
 func (s *Selector[T]) choose(r *ring[T], exclude []string) (_ *ring[T], at int, t uint64) {
 	if len(exclude) == 0 {
-		r, t = s.take(r)
+		r, t = s.takeTurn(r)
 		return r, s.warmPositionFor(r, t, nil), t
 	}
 	t = s.sideTurns.take(exclude, func(t uint64) bool {
@@ -107,13 +107,13 @@ func (s *Selector[T]) choose(r *ring[T], exclude []string) (_ *ring[T], at int, 
 
 // endsSearch reports whether the peer at position at is allowed, or no other peer in the rotation is.
 func (r *ring[T]) endsSearch(at int, exclude []string) bool {
-	return at < 0 || !r.excludes(r.owner(at), exclude) || !r.anyAllowed(exclude)
+	return at < 0 || !r.excludes(r.peerAt(at), exclude) || !r.anyAllowed(exclude)
 }
 
 // warmPositionFor is positionFor with slow start.
 func (s *Selector[T]) warmPositionFor(r *ring[T], t uint64, exclude []string) int {
 	at := s.positionFor(r, t, exclude)
-	if r.cold { // some peer is in slow start
+	if r.slowStart { // some peer is in slow start
 		// fold hashes two words; mulA, mulB and mulC are its mixing constants.
 		at = s.applySlowStart(r, at, fold(t^mulA, mulC))
 	}
@@ -128,9 +128,9 @@ const maxRedirects = 64
 // slow start declines turns: at first nine of ten, then linearly fewer. A declined turn goes to
 // a random position, whose peer may decline it too. random seeds these decisions.
 func (s *Selector[T]) applySlowStart(r *ring[T], at int, random uint64) int {
-	ps := s.roster
+	ps := s.peerSet
 	for range maxRedirects {
-		state := r.places[r.owner(at)].seat
+		state := r.entries[r.peerAt(at)].state
 		if state.joinedAt < 0 { // slow start does not apply to this peer
 			break
 		}
@@ -166,13 +166,13 @@ func (s *Selector[T]) positionFor(r *ring[T], t uint64, exclude []string) int {
 	if s.policy == Fastest {
 		return s.fastest(r, exclude, a, b, scaleRandom(fold(random, mulC), r.size))
 	}
-	i := r.owner(a)
-	j := r.owner(b)
+	i := r.peerAt(a)
+	j := r.peerAt(b)
 	if r.excludes(i, exclude) {
 		return b
 	}
 	lessLoaded := !r.excludes(j, exclude) && r.loadScore(j) < r.loadScore(i)
-	if lessLoaded && !s.roster.failsMore(r.places[j].seat, r.places[i].seat) {
+	if lessLoaded && !s.peerSet.failsMore(r.entries[j].state, r.entries[i].state) {
 		return b
 	}
 	return a
@@ -181,17 +181,17 @@ func (s *Selector[T]) positionFor(r *ring[T], t uint64, exclude []string) int {
 // fastest returns the candidate position whose peer has the lowest expected cost. A cheaper
 // peer is passed over if it fails clearly more requests than the best peer so far.
 func (s *Selector[T]) fastest(r *ring[T], exclude []string, candidates ...int) int {
-	ps := s.roster
+	ps := s.peerSet
 	now := time.Duration(ps.clock.Load())
 	best := candidates[0]
 	least := math.Inf(1)
 	var bestPeer *peerState[T]
 	for _, at := range candidates {
-		i := r.owner(at)
+		i := r.peerAt(at)
 		if r.excludes(i, exclude) {
 			continue
 		}
-		state := r.places[i].seat
+		state := r.entries[i].state
 		cost := ps.cost(state, r.inFlight(i), now)
 		cheaper := cost < least
 		if cheaper && (bestPeer == nil || !ps.failsMore(state, bestPeer)) {
@@ -210,9 +210,9 @@ func scaleRandom(random uint64, n int) int { return int((random >> 32) * uint64(
 // the mean. Latency and reported load need no such scaling, because the policies that compare
 // them already draw their candidates by weight.
 func (r *ring[T]) inFlight(i int) float64 {
-	n := float64(r.places[i].load.Load())
+	n := float64(r.entries[i].inFlight.Load())
 	if r.counts != nil { // weighted: peer i has counts[i] of size positions, among pool peers
-		n *= float64(r.size) / float64(r.pool) / float64(r.counts[i])
+		n *= float64(r.size) / float64(r.poolEnd) / float64(r.counts[i])
 	}
 	return n
 }
@@ -220,13 +220,13 @@ func (r *ring[T]) inFlight(i int) float64 {
 // loadScore returns the value that LeastLoaded minimizes: the requests in flight to peer i,
 // scaled up by the load that the peer reports, plus that load for the next request.
 func (r *ring[T]) loadScore(i int) float64 {
-	reportedLoad := r.places[i].seat.reported.load.get()
+	reportedLoad := r.entries[i].state.reported.load.get()
 	return r.inFlight(i)*(1+reportedLoad) + reportedLoad
 }
 
 // excludes reports whether the ID of peer i is in ids.
 func (r *ring[T]) excludes(i int, ids []string) bool {
-	return len(ids) > 0 && slices.Contains(ids, r.places[i].seat.id)
+	return len(ids) > 0 && slices.Contains(ids, r.entries[i].state.id)
 }
 
 // anyAllowed reports whether any peer in the rotation is not excluded.
@@ -245,10 +245,10 @@ func (r *ring[T]) peerForTurn(at int, t uint64, exclude []string) int {
 	if at < 0 {
 		return -1
 	}
-	if i := r.owner(at); !r.excludes(i, exclude) {
+	if i := r.peerAt(at); !r.excludes(i, exclude) {
 		return i
 	}
-	for i := range r.rest(t, exclude) {
+	for i := range r.fallbacks(t, exclude) {
 		return i
 	}
 	return -1

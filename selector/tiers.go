@@ -17,16 +17,16 @@ import (
 // (places), reusing the entries of old. pool holds the peers in the rotation, sorted by rank.
 // fallback holds the fallback peers, in the order in which to try them. classify also sets the tier
 // boundaries of next and the time at which next must be rebuilt.
-func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*place[T]) {
+func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*entry[T]) {
 	ps := b.peerSet
 	now := ps.now()
 	// Link each peer to its existing entry. ps.builds, the ID of this build, marks the link valid.
-	for _, p := range old.places {
-		p.seat.buildPlace = p
-		p.seat.build = ps.builds
+	for _, p := range old.entries {
+		p.state.buildEntry = p
+		p.state.build = ps.builds
 	}
-	var tiers [3][]*place[T]
-	tiers[Live] = make([]*place[T], 0, len(ps.byID))
+	var tiers [3][]*entry[T]
+	tiers[Live] = make([]*entry[T], 0, len(ps.byID))
 	for _, state := range ps.sortedPeers() {
 		if b.match != nil && !b.match(state.peer) {
 			continue
@@ -35,9 +35,9 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*place[T]) {
 		if isSelf && ps.cfg.SelfRule == SelfNever {
 			continue
 		}
-		p := state.buildPlace
+		p := state.buildEntry
 		if state.build != ps.builds {
-			p = &place[T]{seat: state}
+			p = &entry[T]{state: state}
 		}
 		switch {
 		case isSelf || state.standby:
@@ -48,19 +48,19 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*place[T]) {
 		default:
 			tiers[Live] = append(tiers[Live], p)
 		}
-		p.rate = 1
+		p.weight = 1
 		if b.policy != RoundRobin && b.policy != ByKey {
-			p.rate = float64(state.weight)
+			p.weight = float64(state.weight)
 		}
 		if state.joinedAt >= 0 && now-state.joinedAt < ps.cfg.SlowStart {
-			next.cold = true // some peer is in slow start
+			next.slowStart = true // some peer is in slow start
 			next.expireBy(state.joinedAt + ps.cfg.SlowStart)
 		}
 	}
-	slices.SortStableFunc(tiers[Cooling], func(p, q *place[T]) int { return cmp.Compare(p.seat.coolUntil, q.seat.coolUntil) })
+	slices.SortStableFunc(tiers[Cooling], func(p, q *entry[T]) int { return cmp.Compare(p.state.coolUntil, q.state.coolUntil) })
 	// live and cool are the indexes at which the Live and Cooling tiers end.
-	next.live = len(tiers[Live])
-	next.cool = next.live + len(tiers[Cooling])
+	next.liveEnd = len(tiers[Live])
+	next.coolingEnd = next.liveEnd + len(tiers[Cooling])
 
 	bestTier := Live
 	for bestTier < LastResort && len(tiers[bestTier]) == 0 {
@@ -78,7 +78,7 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*place[T]) {
 		homePeers := 0
 		for _, t := range tiers {
 			for _, p := range t {
-				if p.seat.zone == ps.cfg.Home {
+				if p.state.zone == ps.cfg.Home {
 					homePeers++
 				}
 			}
@@ -106,8 +106,8 @@ func (state *peerState[T]) failureStreak() int64 {
 
 // expireBy records that r must be rebuilt no later than t.
 func (r *ring[T]) expireBy(t time.Duration) {
-	if r.due == 0 || t < r.due {
-		r.due = t
+	if r.expires == 0 || t < r.expires {
+		r.expires = t
 	}
 }
 
@@ -132,16 +132,16 @@ func (ps *peerSet[T]) estimateHomePeers(matching int) int {
 // zone. homePeers is the number of peers in that zone, in any tier. If the home zone has fewer
 // candidates than needed, all candidates are in the rotation. Their rates are then scaled so that
 // the home zone gets the share local/needed of the picks, and other zones the rest.
-func (ps *peerSet[T]) splitByZone(candidates []*place[T], homePeers int) (pool, fallback []*place[T]) {
-	var local, remote []*place[T]
+func (ps *peerSet[T]) splitByZone(candidates []*entry[T], homePeers int) (pool, fallback []*entry[T]) {
+	var local, remote []*entry[T]
 	var localRate, remoteRate float64
 	for _, p := range candidates {
-		if p.seat.zone == ps.cfg.Home {
+		if p.state.zone == ps.cfg.Home {
 			local = append(local, p)
-			localRate += p.rate
+			localRate += p.weight
 		} else {
 			remote = append(remote, p)
-			remoteRate += p.rate
+			remoteRate += p.weight
 		}
 	}
 	needed := ps.cfg.HomeEnough
@@ -155,25 +155,25 @@ func (ps *peerSet[T]) splitByZone(candidates []*place[T], homePeers int) (pool, 
 		return local, remote
 	}
 	for _, p := range local {
-		p.rate *= float64(len(local)) * remoteRate
+		p.weight *= float64(len(local)) * remoteRate
 	}
 	for _, p := range remote {
-		p.rate *= float64(needed-len(local)) * localRate
+		p.weight *= float64(needed-len(local)) * localRate
 	}
 	// Restore the rank order, in which builder.build inserts new peers.
-	return merge(local, remote, func(a, b *place[T]) int { return byRank(a.seat, b.seat) }), nil
+	return merge(local, remote, func(a, b *entry[T]) int { return byRank(a.state, b.state) }), nil
 }
 
 // splitByDistance splits candidates by round-trip time: the nearest form the rotation, and the
 // others are fallback peers, sorted by distance.
-func (ps *peerSet[T]) splitByDistance(candidates []*place[T], now time.Duration) (pool, fallback []*place[T]) {
+func (ps *peerSet[T]) splitByDistance(candidates []*entry[T], now time.Duration) (pool, fallback []*entry[T]) {
 	const unknown = math.MaxInt64
-	distanceOf := func(p *place[T]) time.Duration {
-		switch l := &p.seat.stats.latency; {
-		case p.seat.id == ps.cfg.Self:
+	distanceOf := func(p *entry[T]) time.Duration {
+		switch l := &p.state.stats.latency; {
+		case p.state.id == ps.cfg.Self:
 			return 0
-		case p.seat.rtt > 0:
-			return p.seat.rtt
+		case p.state.rtt > 0:
+			return p.state.rtt
 		case l.hasSamples():
 			return max(1, time.Duration(l.decayed(now)))
 		}
@@ -196,6 +196,6 @@ func (ps *peerSet[T]) splitByDistance(candidates []*place[T], now time.Duration)
 			fallback = append(fallback, p)
 		}
 	}
-	slices.SortStableFunc(fallback, func(a, b *place[T]) int { return cmp.Compare(a.distance, b.distance) })
+	slices.SortStableFunc(fallback, func(a, b *entry[T]) int { return cmp.Compare(a.distance, b.distance) })
 	return pool, fallback
 }

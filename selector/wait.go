@@ -13,7 +13,7 @@ func (s *Selector[T]) NextWait(ctx context.Context) (T, error) {
 	}
 	for {
 		// s.roster is the peerSet. Subscribe before picking, so that no change is missed.
-		changed := s.roster.nextChange()
+		changed := s.peerSet.nextChange()
 		p, err := s.Next()
 		if err == nil {
 			return p, nil

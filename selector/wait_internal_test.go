@@ -8,8 +8,8 @@ import (
 func TestNextWaitIsNotBlockedByConcurrentPeerUpdate(t *testing.T) {
 	s := New(Config[string]{ID: func(name string) string { return name }})
 	s.Set([]string{"anna"})
-	s.roster.mu.Lock() // simulates a slow Set
-	defer s.roster.mu.Unlock()
+	s.peerSet.mu.Lock() // simulates a slow Set
+	defer s.peerSet.mu.Unlock()
 	picked := make(chan string, 1)
 	go func() {
 		name, _ := s.NextWait(t.Context())

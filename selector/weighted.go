@@ -17,21 +17,21 @@ func maxPositions(n int) int { return max(4096, 8*n) }
 // numbers of positions, and stores those in place.want.
 // pool lists the peers in the rotation. If all weights are equal, allotPositions sets nothing and
 // returns true: each peer then has one position.
-func allotPositions[T any](pool []*place[T]) (allEqual bool) {
+func allotPositions[T any](pool []*entry[T]) (allEqual bool) {
 	allEqual = true
 	sum := 0.0
 	divisor := uint64(0)
 	for _, p := range pool {
-		allEqual = allEqual && p.rate == pool[0].rate
-		sum += p.rate
-		divisor = gcd(divisor, uint64(min(p.rate, 1<<53)))
+		allEqual = allEqual && p.weight == pool[0].weight
+		sum += p.weight
+		divisor = gcd(divisor, uint64(min(p.weight, 1<<53)))
 	}
 	if allEqual {
 		return true
 	}
 	factor := min(float64(maxPositions(len(pool)))/sum, 1/float64(divisor))
 	for _, p := range pool {
-		p.want = max(1, int(math.Round(p.rate*factor)))
+		p.newPositions = max(1, int(math.Round(p.weight*factor)))
 	}
 	return false
 }
@@ -46,25 +46,25 @@ func allotPositions[T any](pool []*place[T]) (allEqual bool) {
 func (b *builder[T]) schedule(old, next *ring[T], from, numKept int) {
 	lastMark := old.markBefore(from)
 	n := 0
-	for k, p := range next.places[:next.pool] {
+	for k, p := range next.entries[:next.poolEnd] {
 		switch {
 		case k >= numKept && numKept > 0: // a new peer
 			p.phase = b.rand.Uint64()
 		case k >= numKept: // all peers are new
-			p.phase = advance(lastMark, evenOffset(k, next.pool, p.seat.rank), p.want)
+			p.phase = advance(lastMark, evenOffset(k, next.poolEnd, p.state.rank), p.newPositions)
 		case old.counts == nil: // the old ring was not weighted
-			p.phase = advance(lastMark, evenOffset(k, numKept, p.seat.rank), p.want)
-		case p.count != p.want: // the peer's share has changed
-			p.phase = advance(lastMark, p.fractionToNextMark(lastMark), p.want)
+			p.phase = advance(lastMark, evenOffset(k, numKept, p.state.rank), p.newPositions)
+		case p.positions != p.newPositions: // the peer's share has changed
+			p.phase = advance(lastMark, p.fractionToNextMark(lastMark), p.newPositions)
 		}
-		p.count = p.want
-		n += p.count
+		p.positions = p.newPositions
+		n += p.positions
 	}
 	marks := make([]mark, 0, n)
-	next.counts = make([]uint32, next.pool)
-	for i, p := range next.places[:next.pool] {
-		next.counts[i] = uint32(p.count)
-		for k := range uint64(p.count) {
+	next.counts = make([]uint32, next.poolEnd)
+	for i, p := range next.entries[:next.poolEnd] {
+		next.counts[i] = uint32(p.positions)
+		for k := range uint64(p.positions) {
 			marks = append(marks, mark{p.phase + k*p.step(), uint32(i)})
 		}
 	}
@@ -92,18 +92,18 @@ func (r *ring[T]) positionAfter(point uint64) int {
 }
 
 // step returns the distance between two consecutive marks of p.
-func (p *place[T]) step() uint64 { return math.MaxUint64 / uint64(p.count) }
+func (p *entry[T]) step() uint64 { return math.MaxUint64 / uint64(p.positions) }
 
 // fractionToNextMark returns the distance from a point on the circle to the next mark of p, as
 // a fraction of p's step. It is more than 0, and 1 if p has just had its turn.
-func (p *place[T]) fractionToNextMark(point uint64) float64 {
+func (p *entry[T]) fractionToNextMark(point uint64) float64 {
 	next := p.phase
 	step := p.step()
-	if k := (point-p.phase)/step + 1; k < uint64(p.count) {
+	if k := (point-p.phase)/step + 1; k < uint64(p.positions) {
 		next += k * step
 	}
 	distance := next - point - 1 // one less, so that 0 wraps around to the whole circle
-	return min(1, (float64(distance)+1)/(1<<64)*float64(p.count))
+	return min(1, (float64(distance)+1)/(1<<64)*float64(p.positions))
 }
 
 // advance returns the point that lies a fraction of one step after point, for a peer with count
