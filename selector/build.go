@@ -5,13 +5,7 @@ import (
 	"slices"
 )
 
-// A builder builds the rings of one selector. A ring is an immutable snapshot of the rotation:
-// a cycle of positions, each of which belongs to a peer. A turn is one pick, and advances the
-// rotation by one position. A place is the entry of one peer, which lasts from one ring to the
-// next; place.seat points to the peer's state. The pool is the set of peers in the rotation;
-// the other peers are fallbacks.
-//
-// A builder is guarded by peerSet.mu; picks only read the rings.
+// A builder builds the rings of one selector. It is guarded by peerSet.mu; picks only read the rings.
 type builder[T any] struct {
 	peerSet *peerSet[T] // the peers to build from
 	isRoot  bool        // the selector is the one that New returned
@@ -33,9 +27,9 @@ func (s *Selector[T]) rebuild() *ring[T] {
 // of old. resumeAt[k] is the position at which next resumes after k turns of old, counted from
 // there.
 func (s *Selector[T]) publish(old, next *ring[T], from int, resumeAt []int) {
-	old.handOver(next, from, resumeAt) // atomically closes old and redirects its picks to next
+	old.handOver(next, from, resumeAt)
 	s.ring.Store(next)
-	old.successor.Store(nil) // heir is the link to next; drop it, so that old keeps no later ring alive
+	old.successor.Store(nil)
 }
 
 // build returns the ring that continues the rotation of old. from is the position of old's next
@@ -45,17 +39,17 @@ func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, resumeAt []in
 	ps := b.peerSet
 	ps.builds++
 	next = &ring[T]{version: ps.version.Load(), totalPeers: len(ps.byID)}
-	// ps.builds is the ID of this build. A place is marked by storing that ID in one of its fields.
-	pool, fallback := b.classify(old, next) // pool holds the peers in the rotation
+	// ps.builds is the ID of this build. An entry is marked by storing that ID in one of its fields.
+	pool, fallback := b.classify(old, next)
 	for _, p := range pool {
-		p.pooledIn = ps.builds // marks p as in the new rotation
+		p.pooledIn = ps.builds
 	}
 
 	from = old.position()
 	kept := old.upcomingEntries(from)
 	var removed []*entry[T]
 	for _, p := range kept {
-		p.keptIn = ps.builds // marks p as in the old rotation
+		p.keptIn = ps.builds
 		if p.pooledIn != ps.builds {
 			removed = append(removed, p)
 		}
@@ -92,7 +86,7 @@ func (b *builder[T]) build(old *ring[T]) (next *ring[T], from int, resumeAt []in
 	return next, from, old.resumePositions(next, from, ps.builds)
 }
 
-// setPlaces sets the places of r and the peers that correspond to them.
+// setEntries sets the entries of r and the peers that correspond to them.
 func (r *ring[T]) setEntries(entries []*entry[T]) {
 	r.entries = entries
 	r.peers = make([]T, len(entries))
@@ -103,13 +97,10 @@ func (r *ring[T]) setEntries(entries []*entry[T]) {
 }
 
 // setFastPaths sets the fields that let a pick from r skip work, and the salt for random picks.
-// r.steady means that picks need not check whether r is outdated. r.plain means that they also
-// follow the order of the rotation. r.quick is that order, if each peer has one position.
 func (b *builder[T]) setFastPaths(r *ring[T]) {
 	if b.policy.isRandom() {
 		r.salt = b.rand.Uint64()
 	}
-	// r.due is the time at which r must be rebuilt, or 0 for never.
 	r.stable = b.isRoot && r.expires == 0
 	r.inOrder = r.stable && r.size > 0 && !b.policy.isRandom()
 	if r.inOrder && r.slots == nil {
@@ -137,7 +128,7 @@ func (b *builder[T]) interleave(kept, added []*entry[T]) []*entry[T] {
 	return append(append(out, kept...), added...)
 }
 
-// upcomingPlaces returns the entries in r's rotation, in the order of their next turns from
+// upcomingEntries returns the entries in r's rotation, in the order of their next turns from
 // position at on.
 func (r *ring[T]) upcomingEntries(at int) []*entry[T] {
 	out := make([]*entry[T], 0, r.poolEnd)
@@ -170,10 +161,10 @@ func (r *ring[T]) resumePositions(next *ring[T], at int, build uint64) []int {
 }
 
 // positionsByPeer returns the positions of r grouped by peer, each group in the order of its
-// upcoming turns. It sets place.first to the start of the peer's group, and uses place.seen as
-// the offset within the group. It returns nil if each peer has one position.
+// upcoming turns. It sets entry.firstPosition to the start of each group. It returns
+// nil if each peer has one position.
 func (r *ring[T]) positionsByPeer() []int {
-	if r.slots == nil { // slots maps positions to peers; nil means one position each
+	if r.slots == nil {
 		return nil
 	}
 	n := 0

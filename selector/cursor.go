@@ -10,16 +10,16 @@ import "math/rand/v2"
 // Its methods must not be called by several goroutines at a time.
 type Cursor[T any] struct {
 	selector  *Selector[T]
-	ring      *ring[T] // snapshot of the rotation: a cycle of positions, each owned by a peer
-	fastPeers []T      // the peers in order if a pick need only index them, else empty
-	pos       int      // position of the next pick in ring
+	ring      *ring[T]
+	fastPeers []T // the peers in order if a pick need only index them, else empty
+	pos       int // position of the next pick in ring
 }
 
 // Cursor returns a new cursor over the peers of s. It starts at a random position, and
 // follows later changes of the peers.
 func (s *Selector[T]) Cursor() *Cursor[T] {
 	c := &Cursor[T]{selector: s, ring: new(ring[T])}
-	c.switchTo(s.currentRing()) // fresh returns the selector's current ring
+	c.switchTo(s.currentRing())
 	if n := c.ring.size; n > 0 {
 		c.pos = rand.IntN(n)
 	}
@@ -43,14 +43,14 @@ func (c *Cursor[T]) nextSlow() (T, error) {
 	r := c.ring
 	if r.size == 0 {
 		var zero T
-		return zero, r.noPeerError() // ErrNoPeers or a *NoMatchError
+		return zero, r.noPeerError()
 	}
 	if c.pos >= r.size {
 		c.pos = 0
 	}
 	at := c.pos
 	c.pos++
-	if r.slowStart { // some peer is in slow start
+	if r.slowStart {
 		at = c.selector.applySlowStart(r, at, rand.Uint64())
 	}
 	return r.peers[r.peerAt(at)], nil

@@ -22,7 +22,6 @@ func (s *Selector[T]) Where(name string, match func(T) bool) *Selector[T] {
 	} else if parentMatch != nil {
 		combined = func(p T) bool { return parentMatch(p) && match(p) }
 	}
-	// s.roster is the peerSet, which holds the peers and the cache of derived selectors.
 	// The length prefix keeps one name from colliding with a chain of two filters.
 	return s.peerSet.derive(s.name+" where "+strconv.Itoa(len(name))+":"+name, s.policy, combined)
 }
@@ -55,8 +54,6 @@ func (ps *peerSet[T]) derive(name string, p Policy, match func(T) bool) *Selecto
 		s = ps.selector(name, p, match)
 		ps.derived[name] = s
 	}
-	// ps.asks counts all lookups. s.asked is that count at the last lookup of s, so the least
-	// recently used selector has the lowest value.
 	ps.lookups++
 	s.lastLookup = ps.lookups
 	return s

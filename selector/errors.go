@@ -34,8 +34,7 @@ func (e *NoMatchError) Error() string {
 
 func (e *NoMatchError) Unwrap() error { return ErrNoMatch }
 
-// none returns the error for a pick that found no peer in r, a snapshot of a selector's peers.
-// r.known counts all peers, matching or not.
+// noPeerError returns the error for a pick that found no peer in r.
 func (r *ring[T]) noPeerError() error {
 	if r.totalPeers == 0 {
 		return ErrNoPeers

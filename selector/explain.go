@@ -25,8 +25,6 @@ type Standing[T any] struct {
 // LeastLoaded, Random and Fastest pick at random, so their next pick may differ from the first
 // peer listed.
 func (s *Selector[T]) Explain(w Want) []Standing[T] {
-	// r is the current snapshot of the rotation. r.places holds an entry for each of its peers,
-	// and the field seat of an entry is the state of that peer in ps.
 	r := s.currentRing()
 	ps := s.peerSet
 	ps.mu.Lock()
@@ -87,9 +85,9 @@ func (state *peerState[T]) standing() Standing[T] {
 
 // upcoming returns the position and the number of the next turn whose peer is not excluded,
 // without taking the turn. It also returns exclude, so that its results can be passed directly
-// to [ring.from], which iterates over the peers from that position.
+// to [ring.failoverOrder].
 func (s *Selector[T]) upcoming(r *ring[T], exclude []string) (at int, t uint64, _ []string) {
-	t = r.turn.Load() &^ closedBit // clear the flag bit that marks a replaced ring
+	t = r.turn.Load() &^ closedBit
 	if r.size == 0 {
 		return 0, t, exclude
 	}
@@ -108,7 +106,7 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 		switch {
 		case r.excludes(i, exclude):
 			continue
-		case r.hashRing != nil: // a hash ring
+		case r.hashRing != nil:
 			out[i] = float64(r.hashRing.peerPoints[i])
 		case r.counts != nil: // a weighted rotation
 			out[i] = float64(r.counts[i])
@@ -118,8 +116,8 @@ func (r *ring[T]) shares(exclude []string) []float64 {
 		sum += out[i]
 	}
 	if sum == 0 {
-		// The whole rotation is excluded, so the best tier outside it gets the turns. r.rest
-		// yields those fallback peers. In a tier that is ordered by preference, the first gets all.
+		// The whole rotation is excluded, so the best tier outside it gets the turns.
+		// In a ranked tier, the first peer gets all.
 		var tier Tier
 		for i := range r.fallbacks(0, exclude) {
 			if sum > 0 && (r.tier(i) != tier || r.isRanked(tier)) {

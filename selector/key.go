@@ -19,12 +19,12 @@ func (s *Selector[T]) NextFor(key string) (T, error) {
 	if s.policy != ByKey || key == "" {
 		return s.Next()
 	}
-	r := s.currentRing() // the current snapshot of the peers
+	r := s.currentRing()
 	if i := s.peerForKey(r, key, nil); i >= 0 {
 		return r.peers[i], nil
 	}
 	var zero T
-	return zero, r.noPeerError() // ErrNoPeers or a *NoMatchError
+	return zero, r.noPeerError()
 }
 
 // picksByKey reports whether a pick with the options w uses consistent hashing of w.Key.
@@ -33,9 +33,6 @@ func (s *Selector[T]) picksByKey(w Want) bool { return s.policy == ByKey && w.Ke
 // peerForKey returns the index of the first peer for key that is not excluded and has capacity. It
 // falls back to an overloaded peer, then to a peer outside the rotation, and returns -1 if
 // there is none.
-//
-// r is a snapshot of the selector's peers. Its first r.pool peers are in the rotation, and
-// r.keys is their hash ring. r.places holds the entry of each peer, whose seat is the peer's state.
 func (s *Selector[T]) peerForKey(r *ring[T], key string, exclude []string) int {
 	if r.poolEnd == 0 {
 		return -1
@@ -66,7 +63,7 @@ func (s *Selector[T]) peerForKey(r *ring[T], key string, exclude []string) int {
 		}
 	}
 	if overloaded < 0 {
-		// The whole rotation is excluded. r.rest yields the peers outside it.
+		// The whole rotation is excluded.
 		for i := range r.fallbacks(hash(keySeed, key), exclude) {
 			return i
 		}

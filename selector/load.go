@@ -31,7 +31,7 @@ func (f *atomicFloat) set(x float64) { f.bits.Store(math.Float64bits(x)) }
 // Stagger the calls of SetLoads among clients. If all got new values at the same time, they
 // would all turn to the same idle peer.
 func (s *Selector[T]) SetLoads(load func(T) (float64, bool)) {
-	ps := s.peerSet // the peerSet that s shares with related selectors
+	ps := s.peerSet
 	ps.mu.Lock()
 	defer ps.mu.Unlock()
 	loads := make([]float64, len(ps.byID))

@@ -10,11 +10,8 @@ import (
 )
 
 // peerSet holds the peers and their statistics. The selector that New returns (the root) shares
-// it with all selectors that Where and With derive from it, through the field Selector.roster.
-//
-// Each selector picks from a ring: an immutable snapshot of its rotation, rebuilt when the peers
-// change. The type place is a peer's entry in the rings of one selector. A cool-down is the time
-// for which a peer is avoided after failed requests.
+// it with all selectors that Where and With derive from it. A cool-down is the time for which a peer
+// is avoided after failed requests.
 type peerSet[T any] struct {
 	cfg      Config[T]
 	seed     uint64
@@ -39,7 +36,7 @@ type peerSet[T any] struct {
 	root         *Selector[T]            // the selector that New returned
 	derived      map[string]*Selector[T] // selectors from Where and With, by name
 
-	// asks counts the lookups in derived. Each lookup stores the count in Selector.asked, so the
+	// lookups counts the lookups in derived. Each stores the count in Selector.lastLookup, so the
 	// selector with the lowest value is the least recently used one.
 	lookups uint64
 }
@@ -71,7 +68,7 @@ type peerState[T any] struct {
 	// cooldownFailures counts the failure that started the latest cool-down, and those during it.
 	cooldownFailures int64
 	buildEntry       *entry[T] // the peer's entry in the ring being built
-	build            uint64    // value of peerSet.builds for which buildPlace is valid
+	build            uint64    // value of peerSet.builds for which buildEntry is valid
 }
 
 // newPeerSet returns an empty peerSet.

@@ -28,7 +28,7 @@ import (
 // Under [ByKey], a cool-down moves the peer's keys only after three failures in a row: either
 // three during this cool-down, including the one that started it, or three outside any cool-down.
 func (s *Selector[T]) Report(peer T, err error, latency time.Duration) {
-	ps := s.peerSet // the peerSet that s shares with related selectors
+	ps := s.peerSet
 	id := ps.cfg.ID(peer)
 	ps.mu.Lock()
 	state := ps.byID[id]

@@ -6,65 +6,65 @@ import (
 	"time"
 )
 
-// ring is one rotation of the peers, immutable but for its turn. Readers share
-// it without a lock. A turn falls on a position of the ring, and a position
-// belongs to a peer.
+// A ring is a snapshot of a selector's rotation: a cycle of positions, each of which belongs to a
+// peer. Each pick takes a turn, which is the next value of a counter, and turn t falls on position
+// t%size. Only turn and successor change after a ring is published, so picks need no lock.
+//
+// The pool is the set of peers in the rotation. The other peers are fallbacks, which have no position.
 type ring[T any] struct {
-	// turn counts the turns given so far; turn t falls on position t%size. With
-	// the bit closed set no more turns are given here, and the next ring gives
-	// them: heir, until that is published as the selector's ring. Then heir is
-	// nil, so that a ring that somebody still holds keeps none of the later ones.
-	turn      atomic.Uint64
+	turn atomic.Uint64 // the number of the next turn; has closedBit once the ring is replaced
+	// successor takes the turns of a closed ring until it is published. The link is then dropped, so
+	// that a ring which a caller still holds keeps no later ring alive.
 	successor atomic.Pointer[ring[T]]
-	fastPeers []T      // those in the rotation when it is plain and has no slots, otherwise empty
-	peers     []T      // those in the rotation first, then the others in order of tier
-	slots     []uint32 // whose the positions are; nil: one each, in the order of peers
-	size      int      // positions
-	// A steady ring stays as it is until the next Set puts another in its place:
-	// nothing falls due. A plain one is steady, not empty and goes by turns.
-	stable, inOrder bool
-	slowStart       bool // some have just joined, and pass on turns
-	byDistance      bool // those outside the rotation are
+	fastPeers []T      // the pool, if inOrder is set and each peer has one position; otherwise empty
+	peers     []T      // the pool, followed by the fallbacks in order of tier
+	slots     []uint32 // maps each position to an index in peers; nil if each peer has one position
+	size      int      // the number of positions
 
-	version    uint64        // of the roster it shows
-	expires    time.Duration // by roster.now, when it must be made anew; 0 is never
-	totalPeers int           // members of the roster
+	stable     bool // picks need not check whether the ring is outdated
+	inOrder    bool // the ring is stable and not empty, and picks follow the order of its positions
+	slowStart  bool // some peer is in slow start, and declines turns
+	byDistance bool // the fallbacks are sorted by distance
 
-	entries    []*entry[T] // of the peers
-	poolEnd    int         // peers[:pool] are in the rotation
-	liveEnd    int         // peers[:live] are Live
-	coolingEnd int         // peers[live:cool] are Cooling, the others LastResort
-	salt       uint64      // of draws
-	marks      []mark      // of the positions, when turns go by weight
-	counts     []uint32    // positions of each peer in the rotation, when turns go by weight
-	hashRing   *hashRing   // under ByKey
+	version    uint64        // the peerSet.version that the ring was built from
+	expires    time.Duration // when the ring must be rebuilt, by peerSet.now; 0 is never
+	totalPeers int           // the size of the peerSet, including peers that the filter rejects
+
+	entries    []*entry[T] // parallel to peers
+	poolEnd    int         // peers[:poolEnd] are the pool
+	liveEnd    int         // peers[:liveEnd] are Live
+	coolingEnd int         // peers[liveEnd:coolingEnd] are Cooling, and the rest are LastResort
+	salt       uint64      // seeds the random policies
+	marks      []mark      // the mark of each position; nil unless the ring is weighted
+	counts     []uint32    // the number of positions of each peer in the pool; nil unless the ring is weighted
+	hashRing   *hashRing   // nil unless the policy is ByKey
 }
 
-// closed is far above any number of turns: at a thousand million picks a
-// second it takes 292 years to get there.
+// closedBit marks the turn counter of a ring that has been replaced. At a billion picks a second, a
+// counter would take 292 years to reach it.
 const closedBit = 1 << 63
 
-// place is a seat in the rotations of one selector.
+// An entry is the state of one peer in one selector. It lasts from one ring to the next.
 type entry[T any] struct {
-	state    *peerState[T]
-	inFlight atomic.Int64 // turns taken and not done
+	state    *peerState[T] // shared by all selectors of the peerSet
+	inFlight atomic.Int64  // calls of Take without Done or Cancel
 
-	// The rest belongs to whoever builds a rotation, under roster.mu.
-	index         int     // among the peers
-	weight        float64 // share of the turns, relative to the others
-	positions     int     // positions, when turns go by weight
-	newPositions  int     // positions in the rotation being built
-	phase         uint64  // one of its marks on the circle
-	points        int     // on the circle of keys
-	firstPosition int     // where its positions begin in a list of them
-	seenPositions int     // of its positions, when they are counted
-	pooledIn      uint64  // the last build that has it in the rotation
-	keptIn        uint64  // the last build that found it in the one before
+	// Only a build uses the remaining fields, under peerSet.mu.
+	index         int     // in ring.peers
+	weight        float64 // the relative share of the turns, after the policy and zones are applied
+	positions     int     // the number of positions in a weighted ring
+	newPositions  int     // the same for the ring that is being built
+	phase         uint64  // where the first of the peer's marks lies
+	points        int     // the number of points on the hash ring
+	firstPosition int     // where the peer's group starts in the result of positionsByPeer
+	seenPositions int     // the offset within that group
+	pooledIn      uint64  // the ID of the last build that put the peer in the pool
+	keptIn        uint64  // the ID of the last build that found the peer in the previous pool
 
-	distance time.Duration // under Nearest
+	distance time.Duration // the round-trip time under Nearest
 }
 
-// owner returns the index of the peer whose position at is.
+// peerAt returns the index of the peer that has position at.
 func (r *ring[T]) peerAt(at int) int {
 	if r.slots != nil {
 		return int(r.slots[at])
@@ -72,7 +72,7 @@ func (r *ring[T]) peerAt(at int) int {
 	return at
 }
 
-// wrap returns the position k after at, going round; both below size.
+// wrap returns the position k steps after at. Both must be below r.size.
 func (r *ring[T]) wrap(at, k int) int {
 	if at += k; at >= r.size {
 		at -= r.size
@@ -80,8 +80,8 @@ func (r *ring[T]) wrap(at, k int) int {
 	return at
 }
 
-// take gives out the next turn of r, or of the ring that came after it: its
-// number, and the ring that it belongs to.
+// takeTurn takes the next turn of r, or of its successor if r is closed. It returns that ring and the
+// number of the turn.
 func (s *Selector[T]) takeTurn(r *ring[T]) (*ring[T], uint64) {
 	for {
 		t := r.turn.Add(1) - 1
@@ -92,8 +92,8 @@ func (s *Selector[T]) takeTurn(r *ring[T]) (*ring[T], uint64) {
 	}
 }
 
-// after returns a ring that came after r, which is closed. A published ring was
-// handed all turns before.
+// successorOf returns a later ring than r, which must be closed. If the link is gone, the successor
+// has been published.
 func (s *Selector[T]) successorOf(r *ring[T]) *ring[T] {
 	if next := r.successor.Load(); next != nil {
 		return next
@@ -101,7 +101,7 @@ func (s *Selector[T]) successorOf(r *ring[T]) *ring[T] {
 	return s.ring.Load()
 }
 
-// position is where the next turn falls.
+// position returns the position on which the next turn falls.
 func (r *ring[T]) position() int {
 	if r.size == 0 {
 		return 0
@@ -109,7 +109,7 @@ func (r *ring[T]) position() int {
 	return int((r.turn.Load() &^ closedBit) % uint64(r.size))
 }
 
-// tier is that of peer i.
+// tier returns the tier of peer i.
 func (r *ring[T]) tier(i int) Tier {
 	switch {
 	case i < r.liveEnd:
@@ -120,9 +120,8 @@ func (r *ring[T]) tier(i int) Tier {
 	return LastResort
 }
 
-// from yields the index of each peer once that is not excluded: those in the rotation in
-// the order of their turns from position at on, then the others, by turn t. An empty ring
-// yields none.
+// failoverOrder yields the index of each peer that is not excluded, once: first the pool, starting at
+// position at, and then the fallbacks in their order for turn t.
 func (r *ring[T]) failoverOrder(at int, t uint64, exclude []string) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for i := range r.rotation(at) {
@@ -138,8 +137,8 @@ func (r *ring[T]) failoverOrder(at int, t uint64, exclude []string) iter.Seq[int
 	}
 }
 
-// rotation yields the index of each peer in the rotation once, in the order of their
-// turns from position at on.
+// rotation yields the index of each peer in the pool once, in the order of their next turns from
+// position at.
 func (r *ring[T]) rotation(at int) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		if r.size == 0 {
@@ -168,9 +167,8 @@ func (r *ring[T]) rotation(at int) iter.Seq[int] {
 	}
 }
 
-// rest yields the index of each peer outside the rotation that is not excluded, tier by
-// tier. Those of one tier take turns, by t: somebody goes on to them when all in the
-// rotation have failed, or are excluded.
+// fallbacks yields the index of each fallback that is not excluded, tier by tier. Unless a tier is
+// ranked, the turn t selects its first peer, which spreads the failovers over the tier.
 func (r *ring[T]) fallbacks(t uint64, exclude []string) iter.Seq[int] {
 	return func(yield func(int) bool) {
 		for i := r.poolEnd; i < len(r.peers); {
@@ -183,7 +181,7 @@ func (r *ring[T]) fallbacks(t uint64, exclude []string) iter.Seq[int] {
 			}
 			first := 0
 			if len(allowed) > 0 && !r.isRanked(tier) {
-				first = int((t + r.version) % uint64(len(allowed))) // t starts anew with each version
+				first = int((t + r.version) % uint64(len(allowed))) // a rebuild may reset t
 			}
 			for k := range allowed {
 				if !yield(allowed[(first+k)%len(allowed)]) {
@@ -194,19 +192,16 @@ func (r *ring[T]) fallbacks(t uint64, exclude []string) iter.Seq[int] {
 	}
 }
 
-// ordered says whether the first peer of a tier outside the rotation is the best one: the
-// nearest, or the one whose cool-down ends first.
+// isRanked reports whether the fallbacks of a tier are sorted best first: by distance, or by the end
+// of their cool-down.
 func (r *ring[T]) isRanked(tier Tier) bool { return r.byDistance || tier == Cooling }
 
-// hand passes the rotation from r on to next in one step, so that no turn is
-// given twice and none is lost. resumeAt[k] is the position in next that comes
-// after k turns of r, counted from r's position from. The caller is the only
-// writer.
+// handOver moves the rotation from r to next atomically, so that no turn is repeated or lost.
+// resumeAt[k] is the position at which next continues after k turns of r, counted from position from.
+// The caller holds peerSet.mu.
 //
-// The step is the compare-and-swap that closes r: it succeeds only when next
-// already stands at the turn which r was about to give. A reader that comes
-// too late sees the closed bit and goes on in next, which is complete; readers
-// never wait.
+// The compare-and-swap that closes r succeeds only if no pick has taken a turn since next was
+// positioned. A later pick sees closedBit and continues in next, so picks never wait.
 func (r *ring[T]) handOver(next *ring[T], from int, resumeAt []int) {
 	r.successor.Store(next)
 	for {
@@ -227,7 +222,7 @@ type bitset []uint64
 
 func newBitset(n int) bitset { return make(bitset, (n+63)/64) }
 
-// add says whether i was not there yet.
+// add adds i, and reports whether it is new.
 func (b bitset) add(i int) bool {
 	w, m := i/64, uint64(1)<<(i%64)
 	if b[w]&m != 0 {

@@ -6,22 +6,22 @@ import (
 	"sync/atomic"
 )
 
-// Selector picks peers. New returns one. All methods may be called from any goroutine.
+// Selector is a load balancer over a set of peers. Create one with New. It is safe for concurrent use.
 //
 // Selectors made by Where and With share the peers and the reports about them. Each has
 // its own filter, policy, rotation and load.
 type Selector[T any] struct {
 	ring     atomic.Pointer[ring[T]]
-	inFlight atomic.Int64 // turns taken and not done
+	inFlight atomic.Int64 // calls of Take without Done or Cancel
 
 	peerSet *peerSet[T]
-	name    string // among the selectors of the roster, "" is the first
+	name    string // the key in peerSet.derived; "" for the root selector
 	policy  Policy
 
 	sideTurns sideTurns
 
 	builder    builder[T]
-	lastLookup uint64 // when, by roster.asks; guarded by roster.mu
+	lastLookup uint64 // peerSet.lookups when Where or With last returned it; guarded by peerSet.mu
 }
 
 // New returns a selector without peers. It panics if cfg.ID is nil. If a field of cfg lacks another
@@ -53,13 +53,13 @@ func (c Config[T]) warnIgnored() {
 
 // Next returns the next peer. The error is ErrNoPeers if there are no peers, or a
 // *NoMatchError if there are, but none for this selector. Next does not allocate, except
-// when it renews the rotation, as at the end of a cool-down.
+// when it rebuilds the rotation, as at the end of a cool-down.
 func (s *Selector[T]) Next() (T, error) {
-	// This is take, twice: for equal turns, and for turns by weight.
+	// The two loops inline takeTurn: first for equal weights, and then for a weighted ring.
 	r := s.ring.Load()
 	for peers := r.fastPeers; len(peers) != 0; peers = r.fastPeers {
 		t := r.turn.Add(1) - 1
-		if int64(t) >= 0 { // t < closed
+		if int64(t) >= 0 { // t < closedBit
 			return peers[t%uint64(len(peers))], nil
 		}
 		r = s.successorOf(r)
@@ -74,7 +74,7 @@ func (s *Selector[T]) Next() (T, error) {
 	return s.nextSlow()
 }
 
-// next is Next when there is more to it than a turn.
+// nextSlow is the slow path of Next: for a random policy, or a ring that is empty or may be outdated.
 func (s *Selector[T]) nextSlow() (T, error) {
 	r, at, _ := s.choose(s.currentRing(), nil)
 	if at < 0 {
@@ -86,7 +86,7 @@ func (s *Selector[T]) nextSlow() (T, error) {
 
 // All yields the next peer, and then every other peer once, to be tried if the first does
 // not answer. Cooling peers come after the live ones, and last resorts at the end. Each
-// range over All takes one turn, and does not see later changes of the peers.
+// range over All counts as one pick, and does not see later changes of the peers.
 func (s *Selector[T]) All() iter.Seq[T] {
 	return func(yield func(T) bool) {
 		r, at, t := s.choose(s.currentRing(), nil)
@@ -101,8 +101,8 @@ func (s *Selector[T]) All() iter.Seq[T] {
 // Len returns the number of peers that this selector may pick, in all tiers.
 func (s *Selector[T]) Len() int { return len(s.currentRing().peers) }
 
-// fresh returns the rotation as it must be now: it makes it anew when the peers
-// have changed since, or when a cool-down or a slow start is over.
+// currentRing returns an up-to-date ring. It rebuilds the ring if the peers have changed, or if a
+// cool-down or a slow start has ended.
 func (s *Selector[T]) currentRing() *ring[T] {
 	if r := s.ring.Load(); r.stable {
 		return r
@@ -110,6 +110,7 @@ func (s *Selector[T]) currentRing() *ring[T] {
 	return s.refresh()
 }
 
+// refresh is the slow path of currentRing.
 func (s *Selector[T]) refresh() *ring[T] {
 	r, ps := s.ring.Load(), s.peerSet
 	if s.name != "" && r.version != ps.version.Load() {
@@ -120,7 +121,7 @@ func (s *Selector[T]) refresh() *ring[T] {
 		}
 		return r
 	}
-	// Being late here is no fault, so whoever finds the lock taken goes on.
+	// An expired ring is still usable, so a pick does not wait for the lock.
 	if r.expires != 0 && ps.now() >= r.expires && ps.mu.TryLock() {
 		defer ps.mu.Unlock()
 		if r = s.ring.Load(); r.expires != 0 && ps.now() >= r.expires {

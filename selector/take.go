@@ -22,15 +22,15 @@ type Turn[T any] struct {
 	// Tier is the peer's priority class. It is Live unless no live peer was left.
 	Tier Tier
 
-	selector *Selector[T] // selector.roster is the shared peerSet
-	entry    *entry[T]    // the peer's entry in the selector; place.seat is the peer's state
+	selector *Selector[T]
+	entry    *entry[T]
 }
 
 // Take picks a peer like Next, or like NextFor if w has a key, and counts a request to it
 // until [Turn.Done] or [Turn.Cancel]. A pick with exclusions rotates over the peers that it allows, and
 // uses up no turn of other picks. If all are excluded, the error is a *NoMatchError.
 func (s *Selector[T]) Take(w Want) (Turn[T], error) {
-	r := s.currentRing() // the current snapshot of the rotation
+	r := s.currentRing()
 	i := 0
 	if s.picksByKey(w) {
 		i = s.peerForKey(r, w.Key, w.Exclude)
@@ -41,7 +41,7 @@ func (s *Selector[T]) Take(w Want) (Turn[T], error) {
 		i = r.peerForTurn(at, t, w.Exclude)
 	}
 	if i < 0 {
-		return Turn[T]{}, r.noPeerError() // ErrNoPeers or a *NoMatchError
+		return Turn[T]{}, r.noPeerError()
 	}
 	p := r.entries[i]
 	p.inFlight.Add(1)
@@ -87,9 +87,6 @@ func (s *Selector[T]) Order(w Want) iter.Seq2[T, Tier] {
 	}
 }
 
-// choose makes one pick. A ring is an immutable snapshot of the rotation: a cycle of positions,
-// each of which belongs to a peer. Each pick takes a turn, the next value of the ring's counter.
-//
 // choose takes a turn from r, or from its successor if r was replaced meanwhile. It returns
 // that ring, the position that the policy selects (-1 if the ring is empty), and the number of
 // the turn. A pick with exclusions takes its turn from sideTurns instead.
@@ -113,7 +110,7 @@ func (r *ring[T]) endsSearch(at int, exclude []string) bool {
 // warmPositionFor is positionFor with slow start.
 func (s *Selector[T]) warmPositionFor(r *ring[T], t uint64, exclude []string) int {
 	at := s.positionFor(r, t, exclude)
-	if r.slowStart { // some peer is in slow start
+	if r.slowStart {
 		// fold hashes two words; mulA, mulB and mulC are its mixing constants.
 		at = s.applySlowStart(r, at, fold(t^mulA, mulC))
 	}
@@ -211,7 +208,7 @@ func scaleRandom(random uint64, n int) int { return int((random >> 32) * uint64(
 // them already draw their candidates by weight.
 func (r *ring[T]) inFlight(i int) float64 {
 	n := float64(r.entries[i].inFlight.Load())
-	if r.counts != nil { // weighted: peer i has counts[i] of size positions, among pool peers
+	if r.counts != nil { // weighted: peer i has counts[i] of size positions, among poolEnd peers
 		n *= float64(r.size) / float64(r.poolEnd) / float64(r.counts[i])
 	}
 	return n

@@ -7,14 +7,11 @@ import (
 	"time"
 )
 
-// This file decides which peers are in the rotation, from which picks are made, and which are
-// only fallbacks. A ring is a snapshot of that decision. A place is the entry of one peer in it:
-// place.seat is the peer's state, and place.rate its effective weight. The home zone is the
-// client's own zone, Config.Home. A tier is a priority class: Live, then Cooling (avoided after
-// failures), then LastResort. A peer's rank is a seeded hash of its ID.
+// This file decides which peers are in the pool, and which are only fallbacks. The home zone is the
+// client's own zone, Config.Home.
 
-// classify sorts the peers that match the filter into tiers, and returns their entries
-// (places), reusing the entries of old. pool holds the peers in the rotation, sorted by rank.
+// classify sorts the peers that match the filter into tiers, and returns their entries,
+// reusing those of old. pool holds the peers in the rotation, sorted by rank.
 // fallback holds the fallback peers, in the order in which to try them. classify also sets the tier
 // boundaries of next and the time at which next must be rebuilt.
 func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*entry[T]) {
@@ -53,12 +50,11 @@ func (b *builder[T]) classify(old, next *ring[T]) (pool, fallback []*entry[T]) {
 			p.weight = float64(state.weight)
 		}
 		if state.joinedAt >= 0 && now-state.joinedAt < ps.cfg.SlowStart {
-			next.slowStart = true // some peer is in slow start
+			next.slowStart = true
 			next.expireBy(state.joinedAt + ps.cfg.SlowStart)
 		}
 	}
 	slices.SortStableFunc(tiers[Cooling], func(p, q *entry[T]) int { return cmp.Compare(p.state.coolUntil, q.state.coolUntil) })
-	// live and cool are the indexes at which the Live and Cooling tiers end.
 	next.liveEnd = len(tiers[Live])
 	next.coolingEnd = next.liveEnd + len(tiers[Cooling])
 
@@ -130,7 +126,7 @@ func (ps *peerSet[T]) estimateHomePeers(matching int) int {
 
 // splitByZone splits candidates into the rotation and the fallback peers, preferring the home
 // zone. homePeers is the number of peers in that zone, in any tier. If the home zone has fewer
-// candidates than needed, all candidates are in the rotation. Their rates are then scaled so that
+// candidates than needed, all candidates are in the rotation. Their weights are then scaled so that
 // the home zone gets the share local/needed of the picks, and other zones the rest.
 func (ps *peerSet[T]) splitByZone(candidates []*entry[T], homePeers int) (pool, fallback []*entry[T]) {
 	var local, remote []*entry[T]

@@ -12,7 +12,7 @@ func (s *Selector[T]) NextWait(ctx context.Context) (T, error) {
 		return p, nil // the fast path avoids the lock that peerSet.nextChange takes
 	}
 	for {
-		// s.roster is the peerSet. Subscribe before picking, so that no change is missed.
+		// Subscribe before picking, so that no change is missed.
 		changed := s.peerSet.nextChange()
 		p, err := s.Next()
 		if err == nil {

@@ -5,17 +5,16 @@ import (
 	"sort"
 )
 
-// This file builds the rotation for weighted round robin. A ring is a snapshot of the rotation:
-// a cycle of positions, of which each peer gets a number in proportion to its weight. A turn is
-// one pick. A place is the entry of one peer; place.seat is the peer's state.
+// This file builds the rings for weighted round robin, in which each peer has a number of positions
+// in proportion to its weight.
 
 // maxPositions returns the maximum number of positions in a weighted rotation of n peers. It
 // bounds the rotation's memory, and thereby the ratio between weights.
 func maxPositions(n int) int { return max(4096, 8*n) }
 
-// allotPositions converts the relative weights (place.rate) of the peers in pool into whole
-// numbers of positions, and stores those in place.want.
-// pool lists the peers in the rotation. If all weights are equal, allotPositions sets nothing and
+// allotPositions converts the relative weights (entry.weight) of the peers in pool into whole
+// numbers of positions, and stores those in entry.newPositions.
+// If all weights are equal, allotPositions sets nothing and
 // returns true: each peer then has one position.
 func allotPositions[T any](pool []*entry[T]) (allEqual bool) {
 	allEqual = true
@@ -37,8 +36,8 @@ func allotPositions[T any](pool []*entry[T]) (allEqual bool) {
 }
 
 // schedule assigns the positions of the weighted ring next. A mark is one scheduled pick: a
-// point on a circle of 2^64 units. Each peer has place.count evenly spaced marks, the first at
-// place.phase. The rotation visits all marks in order, and continues from position from of old.
+// point on a circle of 2^64 units. Each peer has entry.positions evenly spaced marks, the first at
+// entry.phase. The rotation visits all marks in order, and continues from position from of old.
 //
 // The first numKept peers of next were also in old, and keep their marks. If the share of such a
 // peer has changed, the distance to its next mark is scaled in proportion. A new peer gets a
