@@ -29,6 +29,7 @@ type Agent struct {
 	registry   *registry.Registry
 	membership *membership
 	locks      *locking
+	jobs       *jobLayer
 	dns        *dnsEndpoint
 	reloader   *reloader
 	monitor    *monitor
@@ -58,9 +59,10 @@ func Start(cfg Config) (*Agent, error) {
 	a.membership = &membership{cfg: &a.cfg, logger: a.logger, started: time.Now()}
 	a.membership.phase.Store(api.PhaseStarting)
 	a.locks = &locking{cfg: &a.cfg, limits: a.limits}
+	a.jobs = &jobLayer{locks: a.locks, membership: a.membership}
 	a.dns = &dnsEndpoint{membership: a.membership}
 	a.reloader = &reloader{cfg: &a.cfg, logger: a.logger, log: a.log, endpoint: a.endpoint, membership: a.membership, dns: a.dns, loopbackKey: r.loopbackKey}
-	a.monitor = &monitor{cfg: &a.cfg, limits: a.limits, endpoint: a.endpoint, membership: a.membership, locks: a.locks, dns: a.dns, reloader: a.reloader}
+	a.monitor = &monitor{cfg: &a.cfg, limits: a.limits, endpoint: a.endpoint, membership: a.membership, locks: a.locks, jobs: a.jobs, dns: a.dns, reloader: a.reloader}
 	a.lifecycle = &lifecycle{membership: a.membership, endpoint: a.endpoint, logger: a.logger, done: make(chan struct{}), left: make(chan struct{})}
 	if err := a.lifecycle.start(a.parts(r)); err != nil {
 		return nil, cfg.nameFields(cfg.origins.Locate(err))

@@ -17,7 +17,7 @@ func (b electionsBackend) SetStates(sets []api.ShardSet) {
 	if len(sets) == 0 {
 		return
 	}
-	inRedis := b.monitor.locks.readExpected()
+	inRedis := b.monitor.jobs.readExpected()
 	problems := b.monitor.buildStatus(inRedis).Verdict.Problems
 	failedChecks := election.FailedChecks(b.monitor.membership.resolver.View())
 	for i, set := range sets {

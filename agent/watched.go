@@ -12,55 +12,55 @@ import (
 )
 
 // readExpected returns what Redis shows of the elections and jobs that have a history. It may be a second old.
-func (lk *locking) readExpected() (s expected.Snapshot) {
+func (jl *jobLayer) readExpected() (s expected.Snapshot) {
 	switch {
-	case lk.client == nil:
+	case jl.locks.client == nil:
 		return s
-	case lk.stats().LastError != nil:
-		return lk.completeSnapshot(lk.expected.WithoutRedis())
+	case jl.locks.stats().LastError != nil:
+		return jl.completeSnapshot(jl.expected.WithoutRedis())
 	}
-	return lk.completeSnapshot(lk.expected.Snapshot())
+	return jl.completeSnapshot(jl.expected.Snapshot())
 }
 
 // readSnapshot reads those elections and jobs now.
-func (lk *locking) readSnapshot(ctx context.Context) (expected.Snapshot, error) {
-	suspensions, _ := lk.suspensions.Sync(ctx) // if Redis is down, the next read fails too
-	crontabs, err := lk.records.Declared(ctx)
+func (jl *jobLayer) readSnapshot(ctx context.Context) (expected.Snapshot, error) {
+	suspensions, _ := jl.suspensions.Sync(ctx) // if Redis is down, the next read fails too
+	crontabs, err := jl.records.Declared(ctx)
 	if err != nil {
 		return expected.Snapshot{}, err
 	}
-	return expected.Read(ctx, lk.client, suspensions, crontabs, expected.AnnouncedLocks(lk.membership.cluster.View()))
+	return expected.Read(ctx, jl.locks.client, suspensions, crontabs, expected.AnnouncedLocks(jl.membership.cluster.View()))
 }
 
 // completeSnapshot adds what the agent knows without a call to Redis.
-func (lk *locking) completeSnapshot(s expected.Snapshot) expected.Snapshot {
-	if st := lk.stats(); st.LastError == nil || lockinfo.IsPause(st.LastError) {
-		s.Majority = lk.majorityState(st)
+func (jl *jobLayer) completeSnapshot(s expected.Snapshot) expected.Snapshot {
+	if st := jl.locks.stats(); st.LastError == nil || lockinfo.IsPause(st.LastError) {
+		s.Majority = jl.locks.majorityState(st)
 	}
-	s.Suspensions = lk.suspensions.Known()
-	ms := lk.membership
+	s.Suspensions = jl.suspensions.Known()
+	ms := jl.membership
 	s.HostLosses = ms.losses.Losses(ms.cluster.Stats().Unseen, ms.started)
 	return s
 }
 
 // Jobs reads the watched jobs.
-func (lk *locking) Jobs(ctx context.Context) (api.Jobs, error) {
-	if lk.client == nil {
+func (jl *jobLayer) Jobs(ctx context.Context) (api.Jobs, error) {
+	if jl.locks.client == nil {
 		return api.Jobs{}, leases.NoRedisProblem()
 	}
-	s, err := lk.expected.ReadNow(ctx)
-	return lk.completeSnapshot(s).Jobs(), leases.Problem("", err)
+	s, err := jl.expected.ReadNow(ctx)
+	return jl.completeSnapshot(s).Jobs(), leases.Problem("", err)
 }
 
 // RecentJobs returns the watched jobs that the status would find.
-func (lk *locking) RecentJobs() (api.Jobs, bool) {
-	s := lk.readExpected()
+func (jl *jobLayer) RecentJobs() (api.Jobs, bool) {
+	s := jl.readExpected()
 	return s.Jobs(), s.Unknown == nil
 }
 
 // recordedElections returns the elections that the status would find in the history.
-func (lk *locking) recordedElections(problems []api.StatusProblem) []api.ShardSet {
-	return lk.readExpected().RecordedElections(problems)
+func (jl *jobLayer) recordedElections(problems []api.StatusProblem) []api.ShardSet {
+	return jl.readExpected().RecordedElections(problems)
 }
 
 // alertsBackend serves the routes of `peer alerts`.
@@ -71,17 +71,17 @@ type alertsBackend struct {
 
 // Alerts reuses no snapshot, or a host would tell the end of a problem that another host has just found.
 func (b alertsBackend) Alerts(ctx context.Context) api.Alerts {
-	lk := b.monitor.locks
+	jl := b.monitor.jobs
 	var s expected.Snapshot
-	if lk.client != nil {
-		err := lk.stats().LastError
+	if jl.locks.client != nil {
+		err := jl.locks.stats().LastError
 		if err == nil {
-			s, err = lk.expected.ReadNow(ctx)
+			s, err = jl.expected.ReadNow(ctx)
 		}
 		if err != nil {
-			s = lk.expected.WithoutRedis()
+			s = jl.expected.WithoutRedis()
 		}
-		s = lk.completeSnapshot(s)
+		s = jl.completeSnapshot(s)
 	}
 	in := b.monitor.inputs(s)
 	return status.Alerts(status.Build(in), in)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/sameredis"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/testkit/seeds"
 )
@@ -19,8 +20,7 @@ func FuzzReports(f *testing.F) {
 		f.Fatal(err)
 	}
 	f.Cleanup(func() { _ = c.Close() })
-	dr := Start(Config{Name: "a", Cluster: c})
-	f.Cleanup(dr.Stop)
+	dr := New(Config{Name: "a", Cluster: c})
 	status, _ := json.Marshal(api.Status{Schema: api.SchemaStatus})
 	f.Add(status, "2000-01-01T00:00:00.5Z")
 	f.Add([]byte(`null`), "2000-01-01T00:00:00+24:00") // Go can parse this time but cannot marshal it
@@ -41,7 +41,7 @@ func FuzzReports(f *testing.F) {
 				Asked: true, Answered: true, ToTCP: true, FromTCP: true, ToUDP: true, FromUDP: true, Long: true,
 			}
 			d := &diagnosis{}
-			dr.compareRedis(d, []cluster.Reach{r}, markRange{5, 6})
+			dr.compareRedis(d, []cluster.Reach{r}, sameredis.MarkRange{First: 5, Last: 6})
 			d.Members = append(d.Members, dr.checkConnectivity(d, api.Status{}, r, clockOffset{}))
 			if _, err := json.Marshal(d.Diagnosis); err != nil {
 				t.Errorf("member report %q: json.Marshal of the diagnosis failed: %v", report, err)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/majority"
+	"github.com/peerhq/peer/agent/internal/sameredis"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/lockclient"
@@ -90,12 +91,12 @@ func (d *diagnosis) checkRulesChanged(inUse, onDisk lockclient.Config) {
 	d.addFinding("settings", warning.RedisChanged, change+", but the running agent still uses the old value", "restart the agent")
 }
 
-// compareSettings returns a warning if the member that r has probed has other rules for locks than this agent.
-// subject names that member.
-func (dr *Doctor) compareSettings(subject string, r cluster.Reach) (api.Warning, bool) {
-	remote, _ := parseReport(r)
-	if dr.cfg.Locks == nil || remote.Locks.Backend.Kind != api.BackendRedis {
-		return api.Warning{}, false
+// compareRedis adds a finding for each member that stores its locks in a different Redis server,
+// database or key prefix than this agent, or has other rules for them.
+func (dr *Doctor) compareRedis(d *diagnosis, results []cluster.Reach, marks sameredis.MarkRange) {
+	for _, r := range results {
+		for _, w := range dr.prober.Differences(r, marks) {
+			d.addFinding(r.Member.Name, w.Code, w.Text, w.Fix)
+		}
 	}
-	return majority.Mismatch(subject, remote.Locks.Backend, dr.cfg.Name, dr.cfg.Redis)
 }

@@ -16,8 +16,7 @@ func TestDoctorJudgesEachStateOfRedis(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = self.Close() })
-	dr := Start(Config{Name: "a", Cluster: self})
-	t.Cleanup(dr.Stop)
+	dr := New(Config{Name: "a", Cluster: self})
 	for _, c := range []struct {
 		state        string
 		backend      api.LockBackend

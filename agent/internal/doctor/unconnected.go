@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/memberreport"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/base/warning"
 )
@@ -20,7 +21,7 @@ func (dr *Doctor) checkUnconnected(d *diagnosis, results []cluster.Reach, includ
 		cannotReach[dr.cfg.Name] = dr.cfg.Cluster.Stats().Unconnected
 	}
 	for _, r := range results {
-		if remote, ok := parseReport(r); ok {
+		if remote, ok := memberreport.Parse(r); ok {
 			cannotReach[r.Member.Name] = remote.Unconnected
 		}
 	}

@@ -1,4 +1,4 @@
-package doctor
+package sameredis
 
 import (
 	"testing"
@@ -10,12 +10,12 @@ import (
 
 func TestOnlyADataDirOfAnEarlierReleaseCountsAsAgreedWithoutAComparison(t *testing.T) {
 	for name, tt := range map[string]struct{ usedByEarlierRelease, want bool }{"used": {true, true}, "new": {false, false}} {
-		cfg := AgreementConfig{
+		cfg := Config{
 			File:     sidefile.Config{Dir: t.TempDir(), Logger: hclog.NewNullLogger()},
 			Keyspace: "db:6379/0/peer:", HasSeeds: true, Restarted: tt.usedByEarlierRelease,
 		}
 		for _, start := range []string{"first", "second"} {
-			if got := OpenAgreement(cfg).isReached.Load(); got != tt.want {
+			if got := openAgreement(cfg).isReached.Load(); got != tt.want {
 				t.Errorf("at the %s start in a %s data dir, agreed = %v, want %v", start, name, got, tt.want)
 			}
 			cfg.Restarted = true

@@ -1,8 +1,7 @@
-package doctor
+package sameredis
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -11,8 +10,8 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/memberreport"
 	"github.com/peerhq/peer/cluster"
-	"github.com/peerhq/peer/lockclient"
 )
 
 // Every agent compares its Redis with that of the same few members, the jury, and grants locks only if most
@@ -75,14 +74,14 @@ func (c *lockComparison) mayYetDiffer() bool {
 func (c *lockComparison) differs() bool { return c.mismatches > 1 && !c.abstains }
 
 // update records the result of one probe and schedules the next, after at most maxBackoff.
-func (c *lockComparison) update(r cluster.Reach, marks markRange, self string, ours lockPlace, maxBackoff time.Duration) {
-	remote, answered := parseReport(r)
-	if marks.first != 0 && c.firstAsked.IsZero() {
+func (c *lockComparison) update(r cluster.Reach, marks MarkRange, self string, ours lockPlace, maxBackoff time.Duration) {
+	remote, answered := memberreport.Parse(r)
+	if marks.First != 0 && c.firstAsked.IsZero() {
 		c.firstAsked = time.Now()
 	}
 	// Only an exact match proves that the locks are shared: a different Redis server may have
 	// produced a mark inside the range at the same time.
-	exactMatch := remote.RedisMark == marks.first || remote.RedisMark == marks.last
+	exactMatch := remote.RedisMark == marks.First || remote.RedisMark == marks.Last
 	c.shares = remote.RedisMark != 0 && exactMatch
 	c.resolved = c.shares || remote.Locks.Backend.Kind == api.BackendNone
 	if answered {
@@ -171,89 +170,4 @@ func (all lockComparisons) verdict(jury []cluster.Member) splitVerdict {
 	isDecided := awaited == 0 || confirmed > len(splits)+awaited
 	v.isAgreed = v.refusal == nil && isDecided
 	return v
-}
-
-// watchSplits periodically probes the jurors, and publishes the verdict. It runs until ctx is done.
-func (dr *Doctor) watchSplits(ctx context.Context) {
-	var comparisons lockComparisons
-	for {
-		// Fencing tokens, and so marks, derive from the Redis server's clock. Two agents that wrote
-		// marks to different servers at the same instant could get equal marks. Jitter makes that
-		// unlikely.
-		interval := splitCheckInterval
-		if dr.awaitsComparison() {
-			interval = firstCheckInterval
-		}
-		jitter := rand.N(interval / 4)
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(interval - jitter):
-		}
-		// Before the join, the view may lack most jurors. And without Redis, nothing can be compared.
-		canCompare := dr.cfg.KnowsJury() && dr.cfg.Locks.Stats().Up
-		if dr.awaitsComparison() && !canCompare {
-			continue
-		}
-		view := dr.cfg.Cluster.View()
-		jury := juryOf(view)
-		comparisons = comparisons.renewed(view, jury)
-		dr.probeJurors(ctx, jury, comparisons)
-		verdict := comparisons.verdict(jury)
-		dr.splitVerdict.Store(&verdict)
-		if verdict.refusal != nil {
-			dr.cfg.Agreement.record(false)
-		} else if verdict.isAgreed && canCompare {
-			dr.cfg.Agreement.record(true)
-		}
-	}
-}
-
-// probeJurors updates the comparisons that are due.
-func (dr *Doctor) probeJurors(ctx context.Context, jury []cluster.Member, comparisons lockComparisons) {
-	due := slices.DeleteFunc(slices.Clone(jury), func(m cluster.Member) bool {
-		c := comparisons[m.Name]
-		return m.Self || c.resolved || time.Now().Before(c.nextCheck)
-	})
-	if len(due) == 0 {
-		return
-	}
-	maxBackoff := maxSplitCheckInterval
-	if dr.awaitsComparison() {
-		maxBackoff = splitCheckInterval / 2
-	} else if dr.Refusal() != nil {
-		maxBackoff = maxRefusedCheckInterval
-	}
-	results, marks := dr.probeMembers(ctx, due)
-	for _, r := range results {
-		c := comparisons[r.Member.Name]
-		c.update(r, marks, dr.cfg.Name, dr.lockPlace(), maxBackoff)
-		if w, differs := dr.compareSettings(r.Member.Name, r); differs {
-			c.settings = []api.Warning{w}
-		}
-	}
-}
-
-func (dr *Doctor) lastVerdict() splitVerdict {
-	if v := dr.splitVerdict.Load(); v != nil {
-		return *v
-	}
-	return splitVerdict{}
-}
-
-// Warnings returns warnings about the jurors that do not share this agent's locks, or its settings for them.
-func (dr *Doctor) Warnings() []api.Warning { return dr.lastVerdict().warnings }
-
-// Refusal returns why this agent must grant no locks, or nil: most members keep theirs elsewhere, or as many
-// as share this agent's. It returns lockclient.ErrUncompared until that is known.
-func (dr *Doctor) Refusal() error {
-	if dr.awaitsComparison() {
-		return lockclient.ErrUncompared
-	}
-	return dr.lastVerdict().refusal
-}
-
-// awaitsComparison reports whether new locks wait for the first verdict.
-func (dr *Doctor) awaitsComparison() bool {
-	return dr.cfg.Locks != nil && !dr.cfg.Agreement.isReached.Load() && dr.lastVerdict().refusal == nil
 }

@@ -1,26 +1,36 @@
-package doctor
+package sameredis
 
 import (
 	"cmp"
 	"fmt"
 
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/agent/internal/majority"
+	"github.com/peerhq/peer/agent/internal/memberreport"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/base/warning"
 )
 
-// compareRedis adds a finding for each member that stores its locks in a different Redis server,
-// database or key prefix than this agent, or has other rules for them.
-func (dr *Doctor) compareRedis(d *diagnosis, results []cluster.Reach, marks markRange) {
-	for _, r := range results {
-		if remote, _ := parseReport(r); marks.excludes(remote) {
-			w := splitWarning("it", remote, dr.cfg.Name, dr.lockPlace())
-			d.addFinding(r.Member.Name, w.Code, w.Text, w.Fix)
-		}
-		if w, differs := dr.compareSettings("it", r); differs {
-			d.addFinding(r.Member.Name, w.Code, w.Text, w.Fix)
-		}
+// Differences returns a warning if the member that r has probed stores its locks in a different Redis server, database
+// or key prefix than this agent, and another if it has other rules for them. The warnings call that member "it".
+func (p Prober) Differences(r cluster.Reach, marks MarkRange) (warnings []api.Warning) {
+	if remote, _ := memberreport.Parse(r); marks.excludes(remote) {
+		warnings = append(warnings, splitWarning("it", remote, p.Name, p.lockPlace()))
 	}
+	if w, differs := p.compareSettings("it", r); differs {
+		warnings = append(warnings, w)
+	}
+	return warnings
+}
+
+// compareSettings returns a warning if the member that r has probed has other rules for locks than this agent.
+// subject names that member.
+func (p Prober) compareSettings(subject string, r cluster.Reach) (api.Warning, bool) {
+	remote, _ := memberreport.Parse(r)
+	if p.Locks == nil || remote.Locks.Backend.Kind != api.BackendRedis {
+		return api.Warning{}, false
+	}
+	return majority.Mismatch(subject, remote.Locks.Backend, p.Name, p.Redis)
 }
 
 // A lockPlace is where a member stores its locks.
@@ -29,17 +39,21 @@ type lockPlace struct {
 	primary  string // the server that the Sentinels name, if any
 }
 
-func (dr *Doctor) lockPlace() lockPlace {
-	place := lockPlace{keyspace: dr.keyspace}
-	if dr.cfg.Forecast != nil {
-		place.primary = dr.cfg.Forecast().Primary
+func (p Prober) lockPlace() lockPlace {
+	return lockPlace{keyspace: p.Redis.Keyspace(), primary: p.Primary()}
+}
+
+// Primary returns the server that this agent's Sentinels name, or "".
+func (p Prober) Primary() string {
+	if p.Forecast == nil {
+		return ""
 	}
-	return place
+	return p.Forecast().Primary
 }
 
 // splitWarning returns the warning that two members do not share their locks. subject names the
 // other member, and remote is its report. self is this member's name, and ours is where it stores its locks.
-func splitWarning(subject string, remote memberReport, self string, ours lockPlace) api.Warning {
+func splitWarning(subject string, remote memberreport.Report, self string, ours lockPlace) api.Warning {
 	const sentinelFix = "make every Sentinel monitor the same primary, by its address on the network (not 127.0.0.1)"
 	b := remote.Locks.Backend
 	theirs := lockPlace{cmp.Or(b.Keyspace, b.Addr), remote.RedisPrimary}

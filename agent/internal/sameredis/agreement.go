@@ -1,4 +1,4 @@
-package doctor
+package sameredis
 
 import (
 	"sync/atomic"
@@ -6,11 +6,11 @@ import (
 	"github.com/peerhq/peer/agent/internal/sidefile"
 )
 
-// An Agreement records whether this host is known to use the same Redis as the other members. Until then it grants
+// An agreement records whether this host is known to use the same Redis as the other members. Until then it grants
 // no new lock, because no later verdict would stop a leader that it has elected in the wrong database.
 //
 // The data dir remembers the result, so that a known host works while the others are down.
-type Agreement struct {
+type agreement struct {
 	keyspace  string
 	file      *sidefile.File[*storedAgreement]
 	isReached atomic.Bool // never reset, because the jury's verdict refuses locks from then on
@@ -21,19 +21,19 @@ type storedAgreement struct {
 	Agreed   bool   `json:"agreed"`
 }
 
-// AgreementConfig describes an agent that is starting.
-type AgreementConfig struct {
+// Config describes an agent that is starting.
+type Config struct {
 	File      sidefile.Config // without Name and Schema
 	Keyspace  string          // empty without Redis
 	HasSeeds  bool
 	Restarted bool // an earlier agent has used the data dir
 }
 
-// OpenAgreement reads the stored result. It always leaves a file, because a used data dir without one
+// openAgreement reads the stored result. It always leaves a file, because a used data dir without one
 // predates this format, and counts as agreed.
 //
 // Only the first host of a new cluster needs no comparison: it has neither seeds nor a used data dir.
-func OpenAgreement(cfg AgreementConfig) *Agreement {
+func openAgreement(cfg Config) *agreement {
 	cfg.File.Name = "redis-agreement.json"
 	cfg.File.Schema = "peer.redis-agreement/v1"
 	file, stored := sidefile.Open[*storedAgreement](cfg.File)
@@ -41,14 +41,14 @@ func OpenAgreement(cfg AgreementConfig) *Agreement {
 	if stored != nil {
 		isKnown = stored.Agreed && stored.Keyspace == cfg.Keyspace
 	}
-	a := &Agreement{keyspace: cfg.Keyspace, file: file}
+	a := &agreement{keyspace: cfg.Keyspace, file: file}
 	isFirstHost := !cfg.HasSeeds && !cfg.Restarted && stored == nil
 	a.record(isKnown || isFirstHost)
 	return a
 }
 
 // record stores the result of a comparison. It is not safe for concurrent use.
-func (a *Agreement) record(agreed bool) {
+func (a *agreement) record(agreed bool) {
 	if agreed {
 		a.isReached.Store(true)
 	}

@@ -1,9 +1,10 @@
-package doctor
+package sameredis
 
 import (
 	"context"
 	"time"
 
+	"github.com/peerhq/peer/agent/internal/memberreport"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/lockclient"
 )
@@ -13,38 +14,50 @@ import (
 // short because another member waits only five seconds for this agent's report.
 const markTimeout = time.Second
 
-// A markRange holds the marks that this agent read from Redis before and after it probed other
+// A MarkRange holds the marks that this agent read from Redis before and after it probed other
 // members. A mark is the fencing token of a test lock (see lockclient.Client.Mark). A member
 // that shares this agent's locks reports a mark within the range, however its Redis URL is
 // spelt.
-type markRange struct{ first, last uint64 }
+type MarkRange struct{ First, Last uint64 }
 
-// probeMembers tests the connections to members and fetches their reports. It writes a new mark to
+// A Prober compares this agent's Redis with that of other members. It keeps no state.
+type Prober struct {
+	Name     string // of this member
+	Cluster  *cluster.Cluster
+	Redis    lockclient.Config          // the settings of Locks
+	Locks    *lockclient.Client         // nil without Redis
+	Forecast func() lockclient.Forecast // returns the last forecast of Locks; may be nil
+}
+
+// LatestMark returns the mark for this agent's own report, or 0 if its Redis does not work.
+func (p Prober) LatestMark(ctx context.Context) uint64 { return p.redisMark(ctx, latestMark) }
+
+// Probe tests the connections to members and fetches their reports. It writes a new mark to
 // Redis before the probes, and reads the latest mark after them.
-func (dr *Doctor) probeMembers(ctx context.Context, members []cluster.Member) ([]cluster.Reach, markRange) {
-	first := dr.redisMark(ctx, (*lockclient.Client).Mark)
-	results := dr.cfg.Cluster.Reach(ctx, members)
-	return results, markRange{first, dr.redisMark(ctx, (*lockclient.Client).Marked)}
+func (p Prober) Probe(ctx context.Context, members []cluster.Member) ([]cluster.Reach, MarkRange) {
+	first := p.redisMark(ctx, (*lockclient.Client).Mark)
+	results := p.Cluster.Reach(ctx, members)
+	return results, MarkRange{first, p.redisMark(ctx, (*lockclient.Client).Marked)}
 }
 
 // excludes reports whether the mark in remote lies outside m, which proves that the member who sent
 // remote stores its locks elsewhere. It returns false if a mark is missing, or Redis has lost data
 // meanwhile.
-func (m markRange) excludes(remote memberReport) bool {
-	known := m.first != 0 && m.last >= m.first && remote.RedisMark != 0
-	outside := remote.RedisMark < m.first || remote.RedisMark > m.last
+func (m MarkRange) excludes(remote memberreport.Report) bool {
+	known := m.First != 0 && m.Last >= m.First && remote.RedisMark != 0
+	outside := remote.RedisMark < m.First || remote.RedisMark > m.Last
 	return known && outside
 }
 
 // redisMark calls read, which is Client.Mark (write a new mark) or Client.Marked (read the latest
 // mark), and returns the mark. It returns 0 if Redis is not configured, is down or fails.
-func (dr *Doctor) redisMark(ctx context.Context, read func(*lockclient.Client, context.Context) (uint64, error)) uint64 {
-	if dr.cfg.Locks == nil || !dr.cfg.Locks.Stats().Up {
+func (p Prober) redisMark(ctx context.Context, read func(*lockclient.Client, context.Context) (uint64, error)) uint64 {
+	if p.Locks == nil || !p.Locks.Stats().Up {
 		return 0
 	}
 	ctx, cancel := context.WithTimeout(ctx, markTimeout)
 	defer cancel()
-	mark, err := read(dr.cfg.Locks, ctx)
+	mark, err := read(p.Locks, ctx)
 	if err != nil {
 		return 0
 	}
