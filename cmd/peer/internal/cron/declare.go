@@ -22,13 +22,6 @@ import (
 // declareTimeout lets a call outlast a restart of the agent. After a longer outage, the next call declares the file.
 const declareTimeout = 5 * time.Second
 
-// declarations is the part of a locker.Locker that this file uses.
-type declarations interface {
-	DeclareCrontab(ctx context.Context, id string, crontab jobapi.Crontab) error
-	Crontabs(ctx context.Context) (jobapi.Crontabs, error)
-	Close() error
-}
-
 // fileID names the file at path without revealing the path.
 func fileID(path string) string {
 	absolute, _ := filepath.Abs(path) // without a working directory, the file cannot be read either
@@ -56,19 +49,19 @@ func Declare(ctx context.Context, connector locker.Connector, path string, file 
 	}
 	ctx, cancel := context.WithTimeout(ctx, declareTimeout)
 	defer cancel()
-	store, err := openDeclarations(ctx, connector)
+	locks, err := openDeclarations(ctx, connector)
 	if err != nil {
 		return err
 	}
-	defer store.Close()
-	if host, err := store.Crontabs(ctx); err == nil { // otherwise the declaration shows the cause
+	defer locks.Close()
+	if host, err := locks.Jobs().Crontabs(ctx); err == nil { // otherwise the declaration shows the cause
 		if job, isFound := findClash(path, file.Jobs, host); isFound {
 			declaration.Mistakes++
 			declaration.FirstMistake = cmp.Or(declaration.FirstMistake,
 				fmt.Sprintf("the job in line %d has the name of one in another file of that host, so rename one of them", job.Line))
 		}
 	}
-	return store.DeclareCrontab(ctx, fileID(path), declaration)
+	return locks.Jobs().DeclareCrontab(ctx, fileID(path), declaration)
 }
 
 // describeMistake quotes nothing from the file, because every user of every host can read a declaration.
@@ -85,12 +78,12 @@ func describeMistake(m crontab.Mistake) string {
 func OtherUser(ctx context.Context, connector locker.Connector, name string) (other string) {
 	ctx, cancel := context.WithTimeout(ctx, declareTimeout)
 	defer cancel()
-	store, err := openDeclarations(ctx, connector)
+	locks, err := openDeclarations(ctx, connector)
 	if err != nil {
 		return ""
 	}
-	defer store.Close()
-	list, _ := store.Crontabs(ctx)
+	defer locks.Close()
+	list, _ := locks.Jobs().Crontabs(ctx)
 	for _, c := range list.Crontabs {
 		if !declares(c.Crontab, name) {
 			continue

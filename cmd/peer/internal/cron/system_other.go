@@ -18,6 +18,6 @@ func lockFile(*os.File) (unlock func()) { return func() {} }
 
 func openSyslog() (io.WriteCloser, error) { return nil, errors.ErrUnsupported }
 
-func openDeclarations(context.Context, locker.Connector) (declarations, error) {
+func openDeclarations(context.Context, locker.Connector) (locker.Locker, error) {
 	return nil, errors.ErrUnsupported
 }

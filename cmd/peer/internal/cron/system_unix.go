@@ -35,6 +35,6 @@ func openSyslog() (io.WriteCloser, error) {
 	return syslog.New(priority, syslogTag)
 }
 
-func openDeclarations(ctx context.Context, connector locker.Connector) (declarations, error) {
+func openDeclarations(ctx context.Context, connector locker.Connector) (locker.Locker, error) {
 	return locker.Open(ctx, connector, locker.Request{TTL: lockclient.DefaultTTL}, nil)
 }

@@ -59,7 +59,7 @@ func (l electionLocker) Inspect(ctx context.Context, name string) (api.Lock, err
 func (l electionLocker) suspension(ctx context.Context, name string) (*api.Suspension, error) {
 	locks := l.lockers.Get()
 	defer locks.Unref()
-	suspension, err := locks.Suspension(ctx, name)
+	suspension, err := locks.Jobs().Suspension(ctx, name)
 	if err != nil {
 		return nil, l.handleError(err, locks)
 	}

@@ -38,7 +38,7 @@ func TestRepeatedReadsShareAConnectionUntilOneFails(t *testing.T) {
 	}{{false, 1}, {false, 1}, {true, 2}, {false, 3}, {false, 3}} {
 		isFailing.Store(step.fails)
 		_, inspectErr := locks.Inspect(t.Context(), api.RequestsLock("web"))
-		_, suspensionErr := locks.Suspension(t.Context(), "web")
+		_, suspensionErr := locks.Jobs().Suspension(t.Context(), "web")
 		if (inspectErr != nil) != step.fails || (suspensionErr != nil) != step.fails || dials.Load() != step.dials {
 			t.Errorf("step %d: errors %v and %v after %d dials, want failures = %t and %d dials",
 				i, inspectErr, suspensionErr, dials.Load(), step.fails, step.dials)

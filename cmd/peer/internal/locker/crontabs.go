@@ -10,11 +10,11 @@ import (
 	"github.com/peerhq/peer/internal/app/jobs/jobapi"
 )
 
-func (l redisLocker) DeclareCrontab(ctx context.Context, id string, crontab jobapi.Crontab) error {
+func (l redisJobs) DeclareCrontab(ctx context.Context, id string, crontab jobapi.Crontab) error {
 	return declared.Write(ctx, jobs.Ledger(l.client), id, crontab)
 }
 
-func (l redisLocker) Crontabs(ctx context.Context) (jobapi.Crontabs, error) {
+func (l redisJobs) Crontabs(ctx context.Context) (jobapi.Crontabs, error) {
 	node, err := l.Node(ctx)
 	if err != nil {
 		return jobapi.Crontabs{}, err
@@ -22,7 +22,7 @@ func (l redisLocker) Crontabs(ctx context.Context) (jobapi.Crontabs, error) {
 	return declared.ReadHost(ctx, jobs.Ledger(l.client), node)
 }
 
-func (a agentLocker) DeclareCrontab(ctx context.Context, id string, crontab jobapi.Crontab) error {
+func (a agentJobs) DeclareCrontab(ctx context.Context, id string, crontab jobapi.Crontab) error {
 	client, err := a.client()
 	if err != nil {
 		return err
@@ -31,7 +31,7 @@ func (a agentLocker) DeclareCrontab(ctx context.Context, id string, crontab joba
 	return jobapi.For(client).DeclareCrontab(ctx, id, crontab)
 }
 
-func (a agentLocker) Crontabs(ctx context.Context) (jobapi.Crontabs, error) {
+func (a agentJobs) Crontabs(ctx context.Context) (jobapi.Crontabs, error) {
 	client, err := a.client()
 	if err != nil {
 		return jobapi.Crontabs{}, err

@@ -32,13 +32,14 @@ import (
 // them.
 type stage struct {
 	locker.Locker // the methods that Run does not call
-	attempt       *Attempt
-	history       *recorder.Recorder
-	signals       chan os.Signal
-	lost, done    chan struct{}
-	exited        chan struct{} // if nil, the main process ends together with the others
-	killed        chan struct{} // may be nil
-	config        guard.Config
+	locker.JobStore
+	attempt    *Attempt
+	history    *recorder.Recorder
+	signals    chan os.Signal
+	lost, done chan struct{}
+	exited     chan struct{} // if nil, the main process ends together with the others
+	killed     chan struct{} // may be nil
+	config     guard.Config
 
 	mu      sync.Mutex
 	steps   []string
@@ -88,6 +89,8 @@ func (s *stage) Release(locker.Hold) error {
 	s.reportAtRelease = s.report
 	return nil
 }
+
+func (s *stage) Jobs() locker.JobStore { return s }
 
 func (s *stage) RecordRun(_ locker.Hold, kind ledger.RunKind, _ schedule.Expectation, _ api.Role) *recorder.Run {
 	return s.history.Begin(kind, func(_ context.Context, r api.RunReport) error {

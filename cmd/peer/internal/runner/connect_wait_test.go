@@ -174,10 +174,13 @@ func (c lineChannel) Write(b []byte) (int, error) {
 // A historyLocker is a scriptedLocker with these recorded runs.
 type historyLocker struct {
 	scriptedLocker
+	locker.JobStore
 	runs []api.Run
 }
 
 func (historyLocker) Node(context.Context) (string, error) { return "a", nil }
+
+func (l historyLocker) Jobs() locker.JobStore { return l }
 
 func (l historyLocker) Runs(context.Context, string) ([]api.Run, error) { return l.runs, nil }
 
@@ -207,7 +210,7 @@ func TestJobDoesNotTakeItsOwnAbandonedGrantForARun(t *testing.T) {
 					return &lockclient.HeldError{Holder: tt.holder}
 				}
 				spec := &Spec{ConnectWait: time.Minute, Out: &output.Printer{Stderr: io.Discard}}
-				_, err := NewAttempt(spec, historyLocker{scriptedLocker{began: time.Now(), answer: answer}, tt.runs}, AttemptOptions{}).Acquire(t.Context(), nil)
+				_, err := NewAttempt(spec, historyLocker{scriptedLocker: scriptedLocker{began: time.Now(), answer: answer}, runs: tt.runs}, AttemptOptions{}).Acquire(t.Context(), nil)
 				want := exit.OK
 				if tt.wantFailure {
 					want = exit.Unavailable

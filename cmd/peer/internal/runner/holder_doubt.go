@@ -66,6 +66,6 @@ func (a *Attempt) isOwnAbandonedGrant(ctx context.Context, holder lockclient.Hol
 	if node, err := a.locks.Node(ctx); err == nil && holder.Node != cmp.Or(a.request.Node, node) {
 		return false
 	}
-	runs, _ := a.locks.Runs(ctx, a.request.Name)
+	runs, _ := a.locks.Jobs().Runs(ctx, a.request.Name)
 	return !slices.ContainsFunc(runs, func(run api.Run) bool { return run.Node == holder.Node && !run.Started.Before(holder.Since) })
 }

@@ -42,7 +42,7 @@ func (a *Attempt) refuseRepeat(ctx context.Context, held locker.Hold) error {
 	missed, err := a.runThatKeptTheLock(ctx, late)
 	if missed == nil && err == nil && late >= s.MinHold {
 		// Finding no run proves nothing unless runs are recorded.
-		err = a.locks.ConfirmHistory(ctx, held, a.runKind())
+		err = a.locks.Jobs().ConfirmHistory(ctx, held, a.runKind())
 	}
 	reason := fmt.Errorf("%s: %w (by %s)", s.Out.Name, errLate, output.FormatDuration(late))
 	switch {
@@ -85,7 +85,7 @@ func (a *Attempt) runThatKeptTheLock(ctx context.Context, late time.Duration) (*
 		return nil, err
 	}
 	granted := locker.ToClientHolder(lock.Holder).Since
-	runs, err := a.locks.Runs(ctx, a.request.Name)
+	runs, err := a.locks.Jobs().Runs(ctx, a.request.Name)
 	// A lock that was free much sooner than --at-least allows was released by force, in order to repeat the job.
 	wasKeptSince := func(start time.Time) bool {
 		freeFor := granted.Sub(start.Add(a.spec.MinHold))

@@ -20,6 +20,7 @@ import (
 // A lateLocker grants the lock after a delay, and has a history.
 type lateLocker struct {
 	locker.Locker
+	locker.JobStore
 	delay      time.Duration
 	runs       []api.Run
 	released   int
@@ -38,6 +39,8 @@ func (l *lateLocker) Acquire(context.Context, locker.Request, locker.Observer) (
 func (l *lateLocker) Inspect(context.Context, string) (api.Lock, error) {
 	return api.Lock{Holder: &api.LockHolder{Since: new(time.Now())}}, nil
 }
+
+func (l *lateLocker) Jobs() locker.JobStore { return l }
 
 func (l *lateLocker) Runs(context.Context, string) ([]api.Run, error) { return l.runs, nil }
 
