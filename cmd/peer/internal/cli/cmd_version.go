@@ -14,7 +14,7 @@ import (
 
 // sourceVersion is the version of this source tree. A release commit sets it to the name of the
 // release, and the next commit sets it to the following version with the suffix "-dev".
-const sourceVersion = "v0.21.0"
+const sourceVersion = "v0.22.0-dev"
 
 // VersionOf returns the version of a binary, given sourceVersion and the module version that Go has
 // recorded. Go records a git tag, a pseudo-version, or nothing useful.
