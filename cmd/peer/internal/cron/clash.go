@@ -23,7 +23,7 @@ func findClash(path string, jobs []crontab.Job, host jobapi.Crontabs) (clash cro
 	before := memory.load()
 	foundAt := map[string]time.Time{} // the first minute with a call for both files, by the other file's ID
 	for _, other := range host.Crontabs {
-		isCalled := other.ID != "" && host.Now.Sub(other.Called) <= stillCalled // an agent of v0.20.0 tells neither
+		isCalled := host.Now.Sub(other.Called) <= stillCalled
 		if !isCalled || other.ID == id {
 			continue
 		}
