@@ -12,11 +12,12 @@ import (
 	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
-// privateCrond runs BusyBox's crond with only the crontab on standard input, and with the PATH of Debian's cron.
+// privateCrond runs BusyBox's crond with only the crontab on standard input, and with the PATH of Debian's cron. The
+// shell remains process 1, so that the jobs outlive a crond that is killed.
 const privateCrond = `
 	mount -t tmpfs none /run
 	mkdir /run/crontabs; cat >/run/crontabs/root
-	exec env -i PATH=/usr/bin:/bin "$0" crond -f -c /run/crontabs -L /dev/null`
+	env -i PATH=/usr/bin:/bin "$0" crond -f -c /run/crontabs -L /dev/null || sleep 600`
 
 // startBusyBoxCrond runs privateCrond until the test ends.
 func startBusyBoxCrond(t *testing.T, crontab string) {
@@ -51,6 +52,34 @@ func TestLongJobUnderBusyBoxCostsNoOtherJobItsTime(t *testing.T) {
 			if !testenv.Poll(time.Until(due.Add(2*time.Minute)), time.Second, func() bool { return exist(dir, "long", "next") }) {
 				log, _ := os.ReadFile(dir + "/log")
 				t.Errorf("long has finished: %v, and next has run: %v; want both; log: %s", exist(dir, "long"), exist(dir, "next"), log)
+			}
+		})
+	}
+}
+
+// A job still runs when its scheduler ends, as at the start of a migration. The next minute's job must not start.
+func TestNoJobStartsAfterCronHasStopped(t *testing.T) {
+	slow.Full(t)
+	t.Parallel()
+	for _, scheduler := range []string{"busybox", "a single call"} {
+		t.Run(scheduler, func(t *testing.T) {
+			t.Parallel()
+			dir := testenv.ShortDir(t)
+			due := time.Now().UTC().Add(15 * time.Second).Truncate(time.Minute).Add(time.Minute)
+			putFile(t, dir, "jobs.cron", fmt.Sprintf("CRON_TZ=UTC\nHOME=%s\n# peer: long\n%s touch began; sleep 75\n# peer: next\n%s touch next\n",
+				dir, due.Format("4 15 * * *"), due.Add(time.Minute).Format("4 15 * * *")))
+			call := fmt.Sprintf("%s >>%s/log 2>&1; touch %[2]s/ended", cronCall(t, dir, "jobs"), dir)
+			if scheduler == "busybox" {
+				stopCrond := fmt.Sprintf("until [ -e %s/began ]; do sleep 1; done; kill $PPID", dir)
+				startBusyBoxCrond(t, fmt.Sprintf("%[1]s %[2]s\n%[1]s %[3]s\n", due.Local().Format("4 15 * * *"), call, stopCrond))
+			} else {
+				time.Sleep(time.Until(due))
+				_ = exec.CommandContext(t.Context(), "sh", "-c", call).Run() // the files show the result
+			}
+			testenv.Poll(time.Until(due.Add(2*time.Minute)), time.Second, func() bool { return exist(dir, "ended") })
+			if !exist(dir, "began", "ended") || exist(dir, "next") {
+				log, _ := os.ReadFile(dir + "/log")
+				t.Errorf("the call has run and ended: %v, and next has run: %v; want only the former; log: %s", exist(dir, "began", "ended"), exist(dir, "next"), log)
 			}
 		})
 	}

@@ -20,6 +20,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"slices"
+	"strconv"
 	"sync"
 	"syscall"
 	"time"
@@ -41,21 +42,29 @@ type Call struct {
 	stop      os.Signal            // the last signal that was passed on
 }
 
-// Run calls startMinute for minute, and for later ones if cron waits for this call. startMinute must call RunJobs, and
-// is called concurrently. Run returns its first error, once all jobs have ended.
+// Run calls startMinute for minute, and for later ones if BusyBox's crond waits for this call. startMinute must call
+// RunJobs, and is called concurrently. Run returns its first error, once all jobs have ended.
 func (c *Call) Run(minute time.Time, startMinute func(time.Time) error) error {
 	c.processes = map[*os.Process]bool{}
 	stopped, stopForwarding := c.forwardSignals()
-	isNewest := func() bool { return false }
-	if info, err := os.Stat(c.Path); err == nil && info.Mode().IsRegular() && !c.IsTyped { // a pipe cannot be read again
-		isNewest = becomeNewestCall(c.Path)
-	}
-	err := runMinutes(minute, startMinute, isNewest, stopped)
+	err := runMinutes(minute, startMinute, c.takeCharge(), stopped)
 	stopForwarding()
 	if c.stop != nil {
 		return exit.BySignal(c.stop)
 	}
 	return err
+}
+
+// takeCharge returns a function that reports whether this call must start the later minutes.
+func (c *Call) takeCharge() (isInCharge func() bool) {
+	isAwaited := func() bool { return isUnderBusyBoxCrond("/proc", strconv.Itoa(os.Getppid())) }
+	info, err := os.Stat(c.Path)
+	canReread := err == nil && info.Mode().IsRegular() // unlike a pipe
+	if !canReread || !isAwaited() {
+		return func() bool { return false }
+	}
+	isNewest := becomeNewestCall(c.Path)
+	return func() bool { return isNewest() && isAwaited() }
 }
 
 // RunJobs carries out the orders, and waits until their jobs have ended. It returns the status of the first job that has

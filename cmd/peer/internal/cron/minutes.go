@@ -7,7 +7,7 @@ import (
 )
 
 // BusyBox's crond makes no new call while the last one runs, so a call that waits for a long job must start the later
-// minutes itself. Under other schedulers it must not, or it would keep starting jobs after cron was stopped.
+// minutes itself. It must not under other schedulers, or once that crond has ended, because stopping cron must stop the jobs.
 
 const (
 	// lookDelay is how long a waiting call leaves a new minute to cron.
@@ -17,8 +17,9 @@ const (
 	lingerAfter = 45 * time.Second
 )
 
-// becomeNewestCall tells the earlier calls for the file at path that this one has come. isNewest is false once another
-// call has done the same. It is also false if this user can store nothing, because the calls could then multiply.
+// becomeNewestCall tells the earlier calls for the file at path that this one has come, as happens after an edit of
+// BusyBox's crontab. isNewest is false once another call has done the same. It is also false if this user can store
+// nothing, because the calls could then multiply.
 func becomeNewestCall(path string) (isNewest func() bool) {
 	newest := memoryOf[string](path, "call")
 	id := rand.Text()
@@ -27,8 +28,8 @@ func becomeNewestCall(path string) (isNewest func() bool) {
 }
 
 // runMinutes calls start for minute, and for each later minute that begins before those calls have returned. It starts
-// no more minutes once isNewest is false, or stopped is closed. It returns the first error of start.
-func runMinutes(minute time.Time, start func(time.Time) error, isNewest func() bool, stopped <-chan struct{}) (first error) {
+// no more minutes once mayStart is false, or stopped is closed. It returns the first error of start.
+func runMinutes(minute time.Time, start func(time.Time) error, mayStart func() bool, stopped <-chan struct{}) (first error) {
 	began := time.Now()
 	results := make(chan error)
 	running := 0
@@ -37,7 +38,7 @@ func runMinutes(minute time.Time, start func(time.Time) error, isNewest func() b
 		go func() { results <- start(minute) }()
 	}
 	begin(minute)
-	for isInCharge := isNewest(); isInCharge; {
+	for isInCharge := mayStart(); isInCharge; {
 		if running == 0 && min(time.Since(began), time.Since(minute)) < lingerAfter {
 			break
 		}
@@ -49,7 +50,7 @@ func runMinutes(minute time.Time, start func(time.Time) error, isNewest func() b
 			isInCharge = false
 		case <-time.After(time.Until(minute.Add(time.Minute + lookDelay))):
 			minute = time.Now().Truncate(time.Minute)
-			isInCharge = isNewest()
+			isInCharge = mayStart()
 			if isInCharge {
 				begin(minute)
 			}

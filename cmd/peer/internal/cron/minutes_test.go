@@ -19,9 +19,9 @@ func TestWaitingCallStartsTheMinutesThatCronDoesNot(t *testing.T) {
 		"BusyBox, a job of 52 s":       {[]time.Duration{52 * s}, never, never, "[0s at 0s 1m0s at 1m5s] until 1m5s"},
 		"BusyBox, overlapping jobs":    {[]time.Duration{70 * s, 70 * s}, never, never, "[0s at 0s 1m0s at 1m5s 2m0s at 2m5s] until 2m15s"},
 		"BusyBox, a late second end":   {[]time.Duration{70 * s, 45 * s}, never, never, "[0s at 0s 1m0s at 1m5s 2m0s at 2m5s] until 2m5s"},
-		"Debian, a job of 52 s":        {[]time.Duration{52 * s}, 60 * s, never, "[0s at 0s] until 1m5s"},
-		"Debian, stopped after a call": {[]time.Duration{200 * s}, 60 * s, never, "[0s at 0s] until 3m20s"},
-		"a terminal":                   {[]time.Duration{52 * s}, 0, never, "[0s at 0s] until 52s"},
+		"a newer call has come":        {[]time.Duration{52 * s}, 60 * s, never, "[0s at 0s] until 1m5s"},
+		"crond ends during a long job": {[]time.Duration{200 * s}, 60 * s, never, "[0s at 0s] until 3m20s"},
+		"another scheduler":            {[]time.Duration{52 * s}, 0, never, "[0s at 0s] until 52s"},
 		"a signal during a job":        {[]time.Duration{100 * s}, never, 10 * s, "[0s at 0s] until 1m40s"},
 		"a signal before the look":     {[]time.Duration{52 * s}, never, 55 * s, "[0s at 0s] until 55s"},
 	} {
