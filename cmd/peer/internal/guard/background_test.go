@@ -97,6 +97,20 @@ func TestBackgroundUntilExtendsTheWait(t *testing.T) {
 	}
 }
 
+func TestBackgroundUntilDoesNotDelayAFailure(t *testing.T) {
+	t.Parallel()
+	g, err := run(t, "sleep 5 & exit 3", func(c *guard.Config) {
+		c.BackgroundWait = time.Millisecond
+		c.BackgroundUntil = time.Now().Add(time.Hour)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if r := result(t, g); r.Code != 3 || !r.CleanedUp {
+		t.Errorf("Result = %+v, want status 3, and the background process stopped", r)
+	}
+}
+
 func TestBackgroundWorkOfAKilledCommandIsStoppedAtOnce(t *testing.T) {
 	t.Parallel()
 	g, _ := startWithBackgroundWait(t, `sleep 60 & kill $$`, time.Hour)

@@ -69,7 +69,8 @@ type Config struct {
 	// BackgroundWait is how long the command's other processes may run after it has exited, unless
 	// it was asked to stop. Default: they get TERM at once.
 	BackgroundWait time.Duration
-	// BackgroundUntil extends a BackgroundWait that would end before it.
+	// BackgroundUntil extends a BackgroundWait that would end before it, but only after status 0, because a failure
+	// is reported when the wait ends.
 	BackgroundUntil time.Time
 
 	// NoTerminal denies the command the controlling terminal, for a process that runs several

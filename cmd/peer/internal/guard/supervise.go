@@ -381,7 +381,11 @@ func (s *supervisor) handleExit(ws syscall.WaitStatus) {
 		s.sessions.commandKilled(descendants(0))
 	}
 	if s.mayAwaitBackground(ws) {
-		s.backgroundUntil = clock() + int64(max(s.cmd.BackgroundWait, time.Until(s.cmd.BackgroundUntil)))
+		wait := s.cmd.BackgroundWait
+		if !s.commandFailed {
+			wait = max(wait, time.Until(s.cmd.BackgroundUntil))
+		}
+		s.backgroundUntil = clock() + int64(wait)
 	}
 	if !s.awaitsBackground() || s.hasInterruptedWork() {
 		s.cleanUp()
