@@ -43,7 +43,7 @@ func OrderFor(job crontab.Job, path string, version crontab.Version, caller envi
 	env := job.Environ(caller)
 	o := Order{
 		Name: job.Name, Flags: job.Flags, Schedule: job.Schedule.Cron(), Due: due,
-		Args: []string{env.Get("SHELL"), "-c", job.Command}, Environ: env, Dir: env.Get("HOME"), Input: job.Input,
+		Args: []string{env.Get("SHELL"), "-c", job.Script(env.Get("SHELL"))}, Environ: env, Dir: env.Get("HOME"), Input: job.Input,
 		DiscardsOutput: job.DiscardsOutput(), MailTo: job.Vars.Get("MAILTO"),
 		File: version, Rerun: fmt.Sprintf("`%s` as the user %s", RerunLine(job.Name, path), currentUser()),
 	}

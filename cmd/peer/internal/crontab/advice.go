@@ -18,6 +18,10 @@ func (p *parser) adviseOnVariable(name string) {
 }
 
 func (p *parser) adviseOnJob(job Job) {
+	if hasBashRedirection(job.Command) && mayBeDash(job.Vars.Get("SHELL")) {
+		p.advise(job.Line, job.Name+" uses &>, with which Debian's sh runs a command in the background, and redirects none of its output",
+			"write `>>FILE 2>&1` or `>FILE 2>&1` instead, or set SHELL=/bin/bash")
+	}
 	if !strings.Contains(job.Command, "|") || strings.Contains(job.Command, "pipefail") {
 		return
 	}

@@ -43,6 +43,8 @@ type Job struct {
 	Command  string            // for the shell, without a final &
 	Input    string            // the text after the first %
 	Vars     environ.List      // a later entry replaces an earlier one
+
+	isRedirectedAlone bool // the line is like `backup &>>log`
 }
 
 // Environ returns the environment of the job, if peer cron has the environment caller. It always has SHELL.

@@ -183,6 +183,7 @@ func (p *parser) readJob(job *Job, line string) Mistake {
 			Fix:  "remove that word, and run `peer cron` from that user's crontab; if it is a program, write its full path",
 		}
 	}
+	job.isRedirectedAlone = isRedirectedAlone(job.Command)
 	job.Command = inForeground(job.Command)
 	return p.checkVariables()
 }

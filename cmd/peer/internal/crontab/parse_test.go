@@ -213,12 +213,15 @@ func TestMistakeIsNamedAndLeavesTheOtherJobsAlone(t *testing.T) {
 func TestAdvice(t *testing.T) {
 	const head = "SHELL=/bin/bash\nPATH=/bin\n# peer: a\n"
 	for text, want := range map[string]string{
-		head + "@daily a | b":                      "f:4: a counts as a success even if",
-		head + "@daily set -o pipefail; a | b":     "",
-		head + `@daily a || grep 'x|y' "\"|" \| z`: "",
-		head + "SHELLOPTS=pipefail\n@daily a | b":  "",
-		head + "MAILTO=ops\nMAILTO=''\n@daily a":   "",
-		head + "@daily a # b | c":                  "",
+		head + "@daily a | b":                           "f:4: a counts as a success even if",
+		head + "@daily set -o pipefail; a | b":          "",
+		head + `@daily a || grep 'x|y' "\"|" \| z`:      "",
+		head + "SHELLOPTS=pipefail\n@daily a | b":       "",
+		head + "MAILTO=ops\nMAILTO=''\n@daily a":        "",
+		head + "@daily a &>>log":                        "",
+		head + "SHELL=/bin/sh\n@daily a &>>log; b":      "f:5: a uses &>",
+		head + "SHELL=/bin/sh\n@daily a '&>' >log 2>&1": "",
+		head + "@daily a # b | c":                       "",
 		head + "@daily flock -w 5 /run/l a\n# peer: b\nL=/run/l\n@daily cd /&&/bin/flock -xn \"$L\" b": "f:7: a and b use one flock file",
 		head + "@daily flock -w 0.5 /run/a a; flock /run/a b\n# peer: b\n@daily flock -w 0.5 /run/b b": "",
 		head + "@daily (flock 9; a) 9>/run/a\n# peer: b\n@daily (flock 9; a) 9>/run/b":                 "",

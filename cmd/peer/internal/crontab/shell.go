@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strings"
 )
@@ -38,6 +39,48 @@ func inForeground(command string) string {
 		return command
 	}
 	return command[:strings.LastIndexByte(syntax, '&')]
+}
+
+var (
+	// substitution matches the parts of a word that may contain operators, and a redirection to a descriptor.
+	substitution    = regexp.MustCompile("\\$\\([^()]*\\)|`[^`]*`|[<>]&")
+	redirectedAlone = regexp.MustCompile(`^[^;&|()]*[^;&|() \t][ \t]*&>>?[ \t]*[^;&|()<> \t]+[ \t]*$`)
+)
+
+// hasBashRedirection reports whether command has &> or &>>. Debian's sh reads those as an & that ends a command.
+func hasBashRedirection(command string) bool {
+	return strings.Contains(command, "&>") && strings.Contains(syntaxOf(command), "&>") // the first test is much faster
+}
+
+// isRedirectedAlone reports whether command is one simple command that ends in such a redirection, and starts no daemon.
+func isRedirectedAlone(command string) bool {
+	if !hasBashRedirection(command) {
+		return false
+	}
+	syntax := syntaxOf(command)
+	return redirectedAlone.MatchString(substitution.ReplaceAllString(syntax, "x")) && !setsid.MatchString(syntax)
+}
+
+// mayBeDash reports whether shell is one of the names of Debian's sh. The empty name stands for the default.
+func mayBeDash(shell string) bool {
+	name := path.Base(cmp.Or(shell, "sh"))
+	return name == "sh" || name == "dash"
+}
+
+// awaitBackground follows a command that the shell may have put in the background, and passes on its failure.
+const awaitBackground = `
+set -- $?; [ -z "$!" ] || wait "$!" || exit; exit "$1"`
+
+// Script returns the text that shell runs for the job.
+func (j Job) Script(shell string) string {
+	if !j.isRedirectedAlone {
+		return j.Command
+	}
+	program, _ := filepath.EvalSymlinks(shell) // on many systems, sh is bash
+	if !mayBeDash(cmp.Or(program, shell)) {
+		return j.Command
+	}
+	return j.Command + awaitBackground
 }
 
 func hasPipeline(command string) bool { return pipe.MatchString(syntaxOf(command)) }
