@@ -9,6 +9,7 @@ import (
 	"mime"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"time"
 
@@ -40,10 +41,9 @@ func (m *mail) add(line []byte) error {
 }
 
 func (m *mail) create() (err error) {
-	if m.file, err = os.CreateTemp("", "peer-mail-"); err != nil {
+	if m.file, err = createNameless(); err != nil {
 		return err
 	}
-	_ = os.Remove(m.file.Name())
 	n, err := m.file.WriteString(m.header())
 	m.headerSize = int64(n)
 	return err
@@ -83,13 +83,44 @@ func (m *mail) send() error {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), sendmailTimeout)
 	defer cancel()
+	stderr, err := createNameless() // a pipe would stay open while a child of sendmail delivers
+	if err != nil {
+		return err
+	}
+	defer stderr.Close()
 	cmd := exec.CommandContext(ctx, path, "-i", "-t")
+	if sender := m.order.Environ.Get("MAILFROM"); plainAddress.MatchString(sender) {
+		cmd.Args = append(cmd.Args, "-f", sender)
+	}
 	cmd.Stdin = m.file
+	cmd.Stderr = stderr
 	cmd.Env = m.order.Environ.ForChild()
 	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("sendmail: %w", cmp.Or(ctx.Err(), err))
+		return fmt.Errorf("sendmail: %w%s", cmp.Or(ctx.Err(), err), quoteFirstLine(stderr))
 	}
 	return nil
+}
+
+// plainAddress matches an address or a user's name that sendmail cannot take for anything else.
+var plainAddress = regexp.MustCompile(`^\w[\w.+=-]*(@[\w.-]+)?$`)
+
+// quoteFirstLine returns the first line of f as the end of an error's text, or "" if f has none.
+func quoteFirstLine(f *os.File) string {
+	text, _ := io.ReadAll(io.NewSectionReader(f, 0, maxLogged))
+	line, _, _ := strings.Cut(strings.TrimSpace(string(text)), "\n")
+	if line == "" {
+		return ""
+	}
+	return fmt.Sprintf(": %q", strings.TrimSpace(line))
+}
+
+// createNameless returns a temporary file that is gone once it is closed.
+func createNameless() (*os.File, error) {
+	f, err := os.CreateTemp("", "peer-mail-")
+	if err == nil {
+		_ = os.Remove(f.Name())
+	}
+	return f, err
 }
 
 // replay calls each for the lines that add has accepted.

@@ -31,7 +31,7 @@ func newOutputSite(t *testing.T, sendmailStatus int) outputSite {
 	t.Cleanup(func() { syslog.Close() })
 	t.Setenv("PEER_TEST_SYSLOG", dir+"/log")
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
-	script := fmt.Sprintf("#!/bin/sh\n{ echo \"$*\"; /bin/cat; } >>%s/mail; exit %d\n", dir, sendmailStatus)
+	script := fmt.Sprintf("#!/bin/sh\n{ echo \"$*\"; /bin/cat; } >>%s/mail; printf 'no account\\nsee the log\\n' >&2; exit %d\n", dir, sendmailStatus)
 	if err := os.WriteFile(dir+"/sendmail", []byte(script), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -87,7 +87,7 @@ func (s outputSite) logged(f func()) string {
 
 func TestOutputGoesToOnePlaceAndAFailureToSyslog(t *testing.T) {
 	const failure, status = "ended with status 3", "dump: the run ended with status 3; "
-	const unsent = "peer: cron: dump: failed to mail the output to MAILTO, so it follows here: sendmail: exit status 75\n"
+	const unsent = "peer: cron: dump: failed to mail the output to MAILTO, so it follows here: sendmail: exit status 75: \"no account\"\n"
 	for name, c := range map[string]struct {
 		order                   Order
 		sendmailStatus          int
@@ -122,22 +122,25 @@ func TestAddressAndNameAppearOnlyInHeaders(t *testing.T) {
 	}
 }
 
+func TestOnlyAPlainMailFromIsTheEnvelopeSender(t *testing.T) {
+	for from, want := range map[string]string{
+		"cron+db@example.com": "-i -t -f cron+db@example.com", "shop": "-i -t -f shop",
+		"": "-i -t", "Cron <cron@example.com>": "-i -t", "-oQ/tmp": "-i -t",
+	} {
+		s := newOutputSite(t, 0)
+		s.run(Order{Name: "dump", MailTo: "ops", Environ: []string{"MAILFROM=" + from}}, "a\n", "")
+		if got, _, _ := strings.Cut(s.read("mail"), "\n"); got != want {
+			t.Errorf("with MAILFROM=%s, sendmail's arguments = %q, want %q", from, got, want)
+		}
+	}
+}
+
 func TestOutputIsPrintedIfTheMailCannotBeStored(t *testing.T) {
 	s := newOutputSite(t, 0)
 	t.Setenv("TMPDIR", s.dir+"/missing")
 	s.run(Order{Name: "dump", MailTo: "ops"}, "a\nb\n", "")
 	if got := s.read("printed"); !strings.HasSuffix(got, "\ndump: a\ndump: b\n") || strings.Count(got, "failed to mail") != 1 {
 		t.Errorf("printed %q, want one note and both lines", got)
-	}
-}
-
-func TestTailHasTheBeginningsOfTheLast50Lines(t *testing.T) {
-	var got tail
-	for i := range 80 {
-		got.add(fmt.Appendf(nil, "%-2000d\n", i))
-	}
-	if len(got) != 50 || got[0] != fmt.Sprintf("%-900d", 30) || got[49] != fmt.Sprintf("%-900d", 79) {
-		t.Errorf("the tail is %.5q, want 900 bytes of each line from 30 to 79", got)
 	}
 }
 
@@ -156,5 +159,26 @@ func TestStalledSyslogDoesNotBlockTheJob(t *testing.T) {
 	s.run(Order{Name: "dump"}, strings.Repeat("x\n", 50), "ended with status 1")
 	if got := strings.Count(s.read("printed"), "\n"); got != 50 {
 		t.Errorf("printed %d lines, want 50", got)
+	}
+}
+
+func TestTailHasBothEndsOfTheLast50Lines(t *testing.T) {
+	var got tail
+	for i := range 80 {
+		got.add(fmt.Appendf(nil, "%-2000ddenied\n", i))
+	}
+	want := func(i int) string { return fmt.Sprintf("%-446d [...] %446s", i, "denied") }
+	if len(got) != 50 || got[0] != want(30) || got[49] != want(79) {
+		t.Errorf("the tail is %.5q and ends with %q, want both ends of each line from 30 to 79", got, got[len(got)-1])
+	}
+}
+
+func TestTailKeepsWhatAProgressMeterDrewLast(t *testing.T) {
+	for line, want := range map[string]string{"10%\r20%\rdenied\n": "denied", "10%\r20%\r\r\n": "20%", "denied\r\n": "denied", "\r\n": ""} {
+		var got tail
+		got.add([]byte(line))
+		if got[0] != want {
+			t.Errorf("of %q, the tail keeps %q, want %q", line, got[0], want)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package cron
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"strings"
@@ -26,7 +27,23 @@ type tail []string
 
 func (t *tail) add(line []byte) {
 	kept := (*t)[max(len(*t)+1-tailLines, 0):]
-	*t = append(kept, string(line[:min(len(line), maxLogged)]))
+	*t = append(kept, shorten(lastDrawn(line)))
+}
+
+// lastDrawn returns what line says last. A progress meter redraws its line after a carriage return.
+func lastDrawn(line []byte) []byte {
+	line = bytes.TrimRight(line, "\r\n")
+	return line[bytes.LastIndexByte(line, '\r')+1:]
+}
+
+// shorten keeps both ends of a line above maxLogged, because an error often follows a long path or statement.
+func shorten(line []byte) string {
+	if len(line) <= maxLogged {
+		return string(line)
+	}
+	const gap = " [...] "
+	const half = (maxLogged - len(gap)) / 2
+	return strings.ToValidUTF8(string(line[:half])+gap+string(line[len(line)-half:]), "")
 }
 
 // logFailure writes the failure of the job name to this host's syslog, if it has one. whereabouts says where the output is.
@@ -38,7 +55,7 @@ func logFailure(name, failure, whereabouts string, lines tail) {
 		}
 		defer log.Close()
 		for _, line := range append([]string{fmt.Sprintf("the run %s; %s", failure, whereabouts)}, lines...) {
-			_, _ = io.WriteString(log, name+": "+output.Sanitize(strings.TrimSuffix(line, "\n")))
+			_, _ = io.WriteString(log, name+": "+output.Sanitize(line))
 		}
 	})
 }
