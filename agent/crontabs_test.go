@@ -154,8 +154,11 @@ func TestJobWhoseLineIsBrokenEverywhereIsUndeclaredAndKeepsItsDeadline(t *testin
 		}
 		waitForValue(w, 0, "backup undeclared, warning/cron_error", state)
 		job := onlyJob(w, n)
-		if len(job.Warnings) != 1 || !strings.HasSuffix(job.Warnings[0].Text, "line 7 has an error (the first of 3 errors)") || job.Hosts != nil {
-			w.Errorf("the job = %+v, want no hosts, and the error with its count", job)
+		if len(job.Warnings) != 1 || !strings.HasSuffix(job.Warnings[0].Text, "has errors: for the user app on a") || job.Hosts != nil {
+			w.Errorf("the job = %+v, want no hosts, and a warning that names no line", job)
+		}
+		if text := w.Status(n).Verdict.Problems[0].Text; !strings.HasSuffix(text, "line 7 has an error (the first of 3 errors)") {
+			w.Errorf("the problem = %q, want the first error with the count", text)
 		}
 		w.Sleep(11 * time.Minute)
 		waitForValue(w, 0, "backup overdue, job/backup", state)

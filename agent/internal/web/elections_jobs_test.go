@@ -197,6 +197,16 @@ alive a (exit 0, 1 d 23 h ago) run:12+0 run:25+0 run:37+0 run:62+0 run:75+0
 	}
 }
 
+// An agent that has started in an outage of Redis reads the history during the pause of the locks, but no watched jobs.
+func TestFailedRunIsUnknownUntilTheWatchedJobsAreRead(t *testing.T) {
+	s := web.Snapshot{Status: api.Status{AsOf: asOf}, History: api.History{Runs: []api.Run{runBetween("backup", "b", 30, 29, api.RunExited, 2, "")}}}
+	s.Status.Expected.Unknown = &api.Unknown{AgeMS: 5000}
+	row := web.NewView(s).Jobs.Rows[0]
+	if row.State != "suspect" || !strings.HasPrefix(row.Note, "unknown") || strings.Contains(row.Note, "not a watched job") {
+		t.Errorf("the job is %s with the note %q, want suspect and unknown", row.State, row.Note)
+	}
+}
+
 // crowdedSnapshot returns 1,000 members that run web and share the 1,024 shards of mail. There is
 // also one unrelated lock.
 func crowdedSnapshot() web.Snapshot {

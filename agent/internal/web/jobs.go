@@ -105,6 +105,9 @@ func (b timelineBuilder) plainLock(name string) Timeline {
 	case last.ForgottenAs != "":
 		out.State = "left"
 		out.Note = "forgotten; " + out.Note
+	case runFailed(last.Run) && b.status.Expected.Unknown != nil: // the agent cannot tell whether it is a watched job
+		out.State = "suspect"
+		out.Note = describeUnknown(b.status.Expected.Unknown, name) + "; " + out.Note
 	case runFailed(last.Run): // only whoever ran it knows whether that is a problem
 		out.State = "left"
 		out.Note += "; not a watched job"

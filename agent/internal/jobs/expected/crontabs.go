@@ -97,7 +97,7 @@ func (s Snapshot) addFileFacts(job *api.Job, n Name, callers []string) {
 		_, callsIt := slices.BinarySearch(callers, f.Node)
 		return callsIt
 	})
-	job.Warnings = append(mistakeWarnings(suspects), s.crontabFaults.scheduleWarnings(n.Name)...)
+	job.Warnings = append(suspectWarnings(suspects), s.crontabFaults.scheduleWarnings(n.Name)...)
 }
 
 func faultsOf(crontabs declared.State) crontabFaults {
@@ -140,6 +140,23 @@ func mistakeWarnings(files []declared.File) []api.Warning {
 		Text: withoutBackticks(fmt.Sprintf("a file of peer cron has errors on %s, so some jobs do not run there: %s",
 			describe.ShortList(slices.Compact(nodes)), strings.Join(examples, "; "))),
 		Fix: "run `peer cron --check FILE` there, and correct the lines that it lists; a file that is no longer called drops out after five minutes",
+	}}
+}
+
+// suspectWarnings returns one warning about the files whose mistakes may keep a job from running. It names no line,
+// because a declaration does not say which job a broken line belongs to.
+func suspectWarnings(files []declared.File) []api.Warning {
+	if len(files) == 0 {
+		return nil
+	}
+	var places []string
+	for _, f := range files {
+		places = append(places, f.User+" on "+f.Node)
+	}
+	return []api.Warning{{
+		Code: warning.CronError,
+		Text: withoutBackticks("this job may not run where its file of peer cron has errors: for the user " + describe.ShortList(slices.Compact(places))),
+		Fix:  "run `peer cron --check FILE` there, which lists all errors with their lines",
 	}}
 }
 
