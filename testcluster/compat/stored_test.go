@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"net/url"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -52,6 +53,7 @@ func recordDataDir(t *testing.T, p peer, release string) {
 	recordVersion2(t, a, dir)
 	recordVersion3(a)
 	recordReservedID(a)
+	recordCrash(t, a, dir)
 	awaitInFile(t, dir, "rotation.json", "service_tag=v1") // since v0.9.0
 	awaitInFile(t, dir, "local-rotation.json", `"web"`)    // since v0.15.0
 	a.ask(`PATCH /v1/tags {"set":{"rack":"r2","role":"db"},"unset":["old"]}`)
@@ -125,6 +127,20 @@ func recordReservedID(a *agent) {
 	}
 }
 
+// recordCrash kills a process that has announced an instance, which makes an agent (v0.21.0 or later) store the instance in
+// crashed.json.
+func recordCrash(t *testing.T, a *agent, dir string) {
+	announcer := exec.Command("curl", "-sN", "--unix-socket", a.socket, "-H", "Content-Type: application/json",
+		"-d", `{"port":89,"tags":["blue"]}`, "http://peer/v1/services/till/hold")
+	if err := announcer.Start(); err != nil {
+		t.Fatal(err)
+	}
+	a.await("GET /v1/services/till")
+	_ = announcer.Process.Kill()
+	_ = announcer.Wait() // the error only reports the signal
+	awaitInFile(t, dir, "crashed.json", "till-89")
+}
+
 // awaitInFile waits until an agent has stored text in a file that says what is in rotation. Those
 // files matter only for seconds after a start, so the tests of agent/internal/recent read them.
 func awaitInFile(t *testing.T, dir, name, text string) {
@@ -150,6 +166,18 @@ func renewReports(t *testing.T, dir string) {
 	}
 	now := fmt.Sprintf(`"at":%q`, time.Now().UTC().Format(time.RFC3339))
 	writeFile(t, path, reportBoot.ReplaceAllString(reportTime.ReplaceAllString(readFile(t, path), now), ""))
+}
+
+var crashTime = regexp.MustCompile(`"crashed_at": ?"[^"]+"`)
+
+// renewCrashes dates the stored crashes at now, because a crashed instance expires within a week.
+func renewCrashes(t *testing.T, dir string) {
+	path := filepath.Join(dir, "data", "crashed.json")
+	if _, err := os.Stat(path); err != nil {
+		return // a release before v0.21.0
+	}
+	now := fmt.Sprintf(`"crashed_at":%q`, time.Now().UTC().Format(time.RFC3339))
+	writeFile(t, path, crashTime.ReplaceAllString(readFile(t, path), now))
 }
 
 // addVersion2 adds the data from recordVersion2 that addServices does not cover.
@@ -400,6 +428,7 @@ func describeStored(t *testing.T, p peer, release string) facts {
 	redisURL := "redis://" + restoreRedis(t, release)
 	copyFiles(t, filepath.Join(release, "agent"), dir)
 	renewReports(t, dir)
+	renewCrashes(t, dir)
 
 	// This Redis is new to the agent, and the member with which it would compare it is gone.
 	a := p.start(t, dir, "a", storedIP, "--redis", redisURL, "--alone-after", "1ms")
