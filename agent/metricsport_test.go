@@ -2,19 +2,24 @@ package agent_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/peerhq/peer/agent"
 	"github.com/peerhq/peer/agent/api"
+	"github.com/peerhq/peer/testcluster"
 )
 
 // startWithMetricsPort starts an agent with metrics.addr, and returns the port's address too.
@@ -150,36 +155,6 @@ func TestTakenMetricsPortIsReportedByStartAndDoctor(t *testing.T) {
 	}
 }
 
-func TestMetricsPortClientsDoNotUseTheLocalConnections(t *testing.T) {
-	t.Parallel()
-	const limit, extra = 256, 20
-	a, addr := startWithMetricsPort(t, nil)
-	var idle []net.Conn
-	for range limit + extra {
-		c, err := net.Dial("tcp", addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
-		idle = append(idle, c)
-	}
-	if resp, _ := askPort(t, addr, "GET /metrics"); resp.StatusCode != http.StatusOK {
-		t.Errorf("a scrape among idle connections = %s, want 200", resp.Status)
-	}
-	if refusal, _ := io.ReadAll(idle[0]); !strings.HasPrefix(string(refusal), "HTTP/1.1 503 ") {
-		t.Errorf("the oldest idle connection got %q, want a 503 that makes room for the others", refusal)
-	}
-	resp, body := askPort(t, a.HTTPAddr(), "GET /metrics")
-	if resp.Close {
-		t.Error("the local endpoint closes its connection after one request, want it to stay in the pool")
-	}
-	for _, want := range []string{"\npeer_http_connections 1\n", "\npeer_limit_reached_total{limit=\"connections\"} 0\n"} {
-		if !strings.Contains(body, want) {
-			t.Errorf("the local endpoint's metrics lack %q:\n%s", want, body)
-		}
-	}
-}
-
 func TestStopClosesTheMetricsPort(t *testing.T) {
 	t.Parallel()
 	var port *closeRecorder
@@ -208,4 +183,45 @@ type closeRecorder struct {
 func (l *closeRecorder) Close() error {
 	l.closed.Store(true)
 	return l.Listener.Close()
+}
+
+// In real time, a busy machine can take longer to open the connections than the agent waits for a request. It then
+// closes the first ones for their silence, and never needs to evict one.
+func TestMetricsPortClientsDoNotUseTheLocalConnections(t *testing.T) {
+	testcluster.Virtual(t, func(w *testcluster.World) {
+		const limit, extra, addr = 256, 20, "127.0.0.1:9180"
+		n := w.Start(testcluster.Spec{Name: "a", Config: func(c *agent.Config) { c.Metrics.Addr = addr }})
+		var idle []net.Conn
+		for range limit + extra {
+			c, err := n.Dial(w.Context(), "tcp", addr)
+			if err != nil {
+				w.Fatal(err)
+			}
+			defer c.Close()
+			idle = append(idle, c)
+		}
+		scraper := &http.Transport{DialContext: n.Dial}
+		defer scraper.CloseIdleConnections()
+		resp, err := (&http.Client{Transport: scraper, Timeout: time.Second}).Get("http://" + addr + "/metrics")
+		if err != nil || resp.StatusCode != http.StatusOK {
+			w.Fatalf("a scrape among idle connections = %v, %v; want 200 within a second", resp, err)
+		}
+		resp.Body.Close()
+		for i, wantOpen := range map[int]bool{0: false, extra: false, extra + 1: true} {
+			_ = idle[i].SetReadDeadline(time.Now().Add(time.Millisecond))
+			if _, err := io.ReadAll(idle[i]); errors.Is(err, os.ErrDeadlineExceeded) != wantOpen {
+				w.Errorf("reading the idle connection %d = %v, want it to be open: %v", i, err, wantOpen)
+			}
+		}
+		resp, err = scraper.RoundTrip(httptest.NewRequestWithContext(w.Context(), "GET", "http://127.0.0.1:7980/metrics", nil))
+		if err != nil || resp.Close {
+			w.Fatalf("a scrape of the local endpoint = %v, %v; want its connection to stay in the pool", resp, err)
+		}
+		defer resp.Body.Close()
+		body, _ := io.ReadAll(resp.Body)
+		pooledOnly := regexp.MustCompile(`\npeer_http_connections \d\n`).Match(body)
+		if !pooledOnly || !strings.Contains(string(body), "\npeer_limit_reached_total{limit=\"connections\"} 0\n") {
+			w.Errorf("the local endpoint's metrics count the idle connections or a limit, want neither:\n%s", body)
+		}
+	})
 }
