@@ -52,8 +52,8 @@
 // Fairness: waiters acquire the lock in the order in which they requested it, across all processes,
 // and TryAcquire does not jump the queue. Waiters do not poll, because a release notifies the next
 // one in line. If the holder dies, the queue waits for the rest of the holder's TTL. If a waiter is
-// cut off from Redis, it delays those behind it by a third of its own TTL, or by the whole TTL if it
-// was handed the lock within 250 ms of its last contact.
+// cut off from Redis, it delays those behind it by a third of its own TTL, or by the whole TTL if that
+// is at most 30 s and it was handed the lock within 250 ms of its last contact, as is usual on a busy lock.
 //
 // # When the guarantees apply
 //

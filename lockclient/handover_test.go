@@ -58,6 +58,8 @@ func TestRoundTripsOfAHandOver(t *testing.T) {
 		"within one client":       {isSameClient: true, want: 1},
 		"after 200 ms of silence": {silence: 200 * time.Millisecond, want: 1},
 		"after 300 ms of silence": {silence: 300 * time.Millisecond, want: 2},
+		"with a TTL of 30 s":      {options: []lockclient.Option{lockclient.WithTTL(30 * time.Second)}, want: 1},
+		"with a TTL of 31 s":      {options: []lockclient.Option{lockclient.WithTTL(31 * time.Second)}, want: 2},
 		"to a shared waiter":      {options: []lockclient.Option{lockclient.Shared()}, want: 2},
 	} {
 		t.Run(name, func(t *testing.T) {

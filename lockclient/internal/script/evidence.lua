@@ -5,9 +5,10 @@
 --
 -- A waiter that was heard from within 250 ms is as likely to be alive as a new holder. On a single primary it gets its
 -- whole time to live, and " ID EVICTED BEGAN": what acquiretrusted.lua and the end of its batch would have read.
+-- On a busy lock, every waiter is that recent, so any lost host costs a whole time to live. Hence the limit of 30 s.
 local function lease_and_evidence(claim, silence, meta)
   local ttl = silence < 250 and string.match(meta, ',"ttl_ms":(%d+)')
-  if not ttl then return claim, '' end
+  if not ttl or tonumber(ttl) > 30000 then return claim, '' end
   -- The record is not declared in KEYS, so a server may refuse it.
   local record = redis.pcall('GET', (string.match(KEYS[1], '^(.*){') or '') .. 'term')
   local began = type(record) == 'string' and string.match(record, '^%x+ 1 (%d+)$')
