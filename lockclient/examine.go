@@ -34,6 +34,9 @@ type Server struct {
 	Keys *KeyCount
 	// Term describes the primary, and is zero with Config.AllowTwoHolders.
 	Term Term
+	// TokensAhead is how far the fencing tokens are ahead of the server's clock, as they stay after that clock
+	// was ahead. A loss of data would lower them by that much.
+	TokensAhead time.Duration
 }
 
 // Replica is a replica of a Redis.
@@ -94,7 +97,7 @@ func (c *Client) examine(ctx context.Context) (s Server, err error) {
 	}
 	s.Term, err = c.examineTerm(ctx)
 	if err == nil {
-		err = c.checkHandover(ctx)
+		s.TokensAhead, err = c.checkHandover(ctx)
 	}
 	if err != nil {
 		if u, ok := errors.AsType[*UnavailableError](err); ok && u.Cause == CauseMemory {
@@ -165,8 +168,8 @@ func (c *Client) Marked(ctx context.Context) (fence uint64, err error) {
 }
 
 // checkHandover acquires testLock twice, so that the second request waits in the queue and is
-// granted the lock when the first releases it.
-func (c *Client) checkHandover(ctx context.Context) error {
+// granted the lock when the first releases it. It returns how far the first token was ahead of the clock.
+func (c *Client) checkHandover(ctx context.Context) (tokensAhead time.Duration, err error) {
 	// The test lock must survive the delays that the client's other locks survive. But if the
 	// process is killed, it should not keep the next check waiting for longer than this one may take.
 	ttl := c.cfg.TTL
@@ -176,9 +179,13 @@ func (c *Client) checkHandover(ctx context.Context) error {
 	withTTL := WithTTL(max(ttl, testLockTTL))
 	first, err := c.Acquire(ctx, testLock, withTTL, advisory)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer first.Release(ctx)
+	if info, _ := c.Inspect(ctx, testLock); len(info.Holds) > 0 { // the next request reports an outage
+		hold := info.Holds[0]
+		tokensAhead = max(time.UnixMicro(int64(hold.Fence)).Sub(hold.Since), 0).Truncate(time.Millisecond)
+	}
 	queued := make(chan struct{}, 1)
 	done := make(chan error, 1)
 	go func() {
@@ -196,9 +203,9 @@ func (c *Client) checkHandover(ctx context.Context) error {
 	select {
 	case <-queued:
 	case err := <-done:
-		return err
+		return tokensAhead, err
 	}
-	return errors.Join(first.Release(ctx), <-done)
+	return tokensAhead, errors.Join(first.Release(ctx), <-done)
 }
 
 // parseInfoFields extracts infoFields from the KEY:VALUE lines of an INFO reply.

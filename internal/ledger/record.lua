@@ -176,8 +176,10 @@ local function upsert_run(runs)
   end
   local existing = runs[index] and runs[index].fence == fence and runs[index].number == number and runs[index]
   if existing and existing.ended > 0 then return false end
-  -- A fence is the time of its grant in microseconds, and no run begins before that.
-  local started = existing and existing.started or math.min(now, math.max(now - tonumber(ARGV[6]), math.floor(fence / 1000)))
+  -- No run begins before its grant. A fence is the time of that in microseconds, unless the tokens are ahead of the clock.
+  local granted = math.floor(fence / 1000)
+  if granted > now then granted = 0 end
+  local started = existing and existing.started or math.min(now, math.max(now - tonumber(ARGV[6]), granted))
   local ended = ARGV[8] == '' and 0 or math.max(started, math.min(now, started + tonumber(ARGV[7])))
   local fields = {ARGV[4], ARGV[5], format_int(started), format_int(ended), ARGV[8], ARGV[9], node, ARGV[11]}
   fields[9] = expectation(runs, index, existing)

@@ -220,6 +220,7 @@ func (d *diagnosis) checkRedis(ctx context.Context, c lockclient.Config) {
 				"check the load of that replica, and its connection to the primary")
 		}
 	}
+	d.noteTokensAhead(s.TokensAhead)
 	state := "work"
 	if majority.StateOf(c, s.Term).PauseLeft(lockclient.DefaultTTL) > 0 {
 		state = "will work after a pause"

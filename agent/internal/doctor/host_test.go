@@ -1,6 +1,7 @@
 package doctor
 
 import (
+	"fmt"
 	"net"
 	"path/filepath"
 	"runtime"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/internal/testkit/slow"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 	"github.com/peerhq/peer/internal/testkit/testredis"
@@ -61,6 +63,28 @@ func TestMissingPersistenceIsNoted(t *testing.T) {
 		noted := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return strings.Contains(n.Text, "append-only") && !n.Warning })
 		if noted != tt.want {
 			t.Errorf(`case %+v: doctor notes = %v; want (a note mentions "append-only") = %v`, tt, d.Notes, tt.want)
+		}
+	}
+}
+
+func TestTokensAheadOfTheClockAreAWarningButNoFinding(t *testing.T) {
+	slow.Test(t)
+	t.Parallel()
+	for ahead, want := range map[time.Duration]bool{0: false, 50 * time.Second: false, 2 * time.Hour: true} {
+		addr := testredis.Start(t).Addr()
+		conn, err := net.Dial("tcp", addr)
+		if err != nil {
+			t.Fatal(err)
+		}
+		fmt.Fprintf(conn, "SET peer:term:fence %d\r\n", time.Now().Add(ahead).UnixMicro())
+		_, _ = conn.Read(make([]byte, 16)) // the notes show whether that has worked
+		conn.Close()
+		d := new(diagnosis)
+		d.checkRedis(t.Context(), lockclient.Config{URL: "redis://" + addr})
+		isWarned := slices.ContainsFunc(d.Notes, func(n api.Note) bool { return n.Warning && strings.Contains(n.Text, "will catch up at") })
+		isFinding := slices.ContainsFunc(d.Findings, func(f api.Finding) bool { return f.Code != warning.RedisSlow })
+		if isWarned != want || isFinding {
+			t.Errorf("with tokens %v ahead: notes = %v, findings = %v; want a warning: %v, and no finding", ahead, d.Notes, d.Findings, want)
 		}
 	}
 }

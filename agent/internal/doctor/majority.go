@@ -3,10 +3,12 @@ package doctor
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/majority"
 	"github.com/peerhq/peer/agent/internal/sameredis"
+	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/base/warning"
 	"github.com/peerhq/peer/lockclient"
@@ -99,4 +101,15 @@ func (dr *Doctor) compareRedis(d *diagnosis, results []cluster.Reach, marks same
 			d.addFinding(r.Member.Name, w.Code, w.Text, w.Fix)
 		}
 	}
+}
+
+// noteTokensAhead warns if a loss of Redis's data would lower the fencing tokens by over a minute. Locks work, so it is
+// no finding.
+func (d *diagnosis) noteTokensAhead(ahead time.Duration) {
+	if ahead <= time.Minute {
+		return
+	}
+	d.addWarning(api.SubjectRedis, "redis", fmt.Sprintf("the fencing tokens (term:fence) are %s ahead of the Redis server's clock, which will catch up at %s; "+
+		"until then, they would fall if Redis lost its data; `peer help locking` explains how to reset them",
+		text.ShortDuration(ahead), time.Now().Add(ahead).UTC().Format("2006-01-02 15:04 MST")))
 }

@@ -3,6 +3,7 @@ package expected
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cluster"
@@ -61,6 +62,7 @@ func (s Snapshot) JudgeElection(set *api.ShardSet, checkFails map[int]bool, prob
 		}
 		if shard.Node != "" {
 			shard.Unconfirmed = s.doubtAboutOwner(*shard, locks)
+			shard.Since = s.startOfOwner(*shard, locks)
 		}
 		switch {
 		case slices.ContainsFunc(locks, func(lock string) bool { return keepsFailing[lock] }):
@@ -101,18 +103,37 @@ func (s Snapshot) doubtAboutOwner(shard api.Shard, locks []string) string {
 		return "its lease cannot be read from Redis now"
 	}
 	wasRead := false
+	isNewer := shard.Since == nil || shard.Since.After(s.At)
 	for _, lock := range locks {
 		if hold, isHeld := s.holdOf(lock, shard.Fence); isHeld {
 			return s.doubtAbout(hold)
 		}
 		_, isListed := s.holds[lock]
 		wasRead = wasRead || isListed
+		isNewer = isNewer && shard.Fence > s.lastFences[lock] // Since is too late while the tokens are ahead
 	}
-	if !wasRead || shard.Since.After(s.At) { // it is newer than s, and its agent has just verified its lock
+	if !wasRead || isNewer { // the owner came after s, and its agent has just verified its lock
 		return ""
 	}
 	return "Redis does not show it as the holder of the lock"
 }
+
+// startOfOwner returns when the owner of shard acquired one of locks, or nil if that is unknown. Gossip has only the
+// fencing token, which shard.Since reads as a time.
+func (s Snapshot) startOfOwner(shard api.Shard, locks []string) *time.Time {
+	for _, lock := range locks {
+		if hold, isKept := s.holdOrRemainsOf(lock, shard.Fence); isKept {
+			return new(hold.Since.UTC())
+		}
+	}
+	if shard.Since == nil || time.Until(*shard.Since) > maxClockSkew {
+		return nil
+	}
+	return shard.Since
+}
+
+// maxClockSkew is how far the Redis server's clock may be ahead of this host's without a fault.
+const maxClockSkew = time.Minute
 
 // RecordedElections returns the elections as the history shows them, with their states. They have no hosts, because
 // only gossip knows the candidates.

@@ -49,7 +49,9 @@ func (s *Snapshot) readHolds(ctx context.Context, c *lockclient.Client, further 
 	s.holdsRead = time.Now()
 	infos, err := lockclient.Private(private.LockOptions{}).InspectHolders(ctx, c, slices.Compact(locks))
 	s.holds = map[string][]lockclient.Hold{}
+	s.lastFences = map[string]uint64{}
 	for _, info := range infos {
+		s.lastFences[info.Name] = info.Fence
 		s.holds[info.Name] = info.Holds
 	}
 	return err

@@ -61,12 +61,34 @@ func TestOwnerFromGossipNeedsItsLockInRedis(t *testing.T) {
 	}{
 		"the lock is free":               {Snapshot{At: now, holds: free}, -hour, api.WorkUnconfirmed},
 		"it was granted after the read":  {Snapshot{At: now, holds: free}, second, api.WorkRunning},
+		"its token is ahead, and old":    {Snapshot{At: now, holds: free, lastFences: map[string]uint64{"x": 7}}, hour, api.WorkUnconfirmed},
 		"it was announced after it":      {Snapshot{At: now}, -second, api.WorkRunning},
 		"Redis cannot be read right now": {Snapshot{Unknown: &api.Unknown{}}, -hour, api.WorkUnconfirmed},
 	} {
 		set := api.ShardSet{Name: "x", Shards: []api.Shard{{Node: "a", Fence: 7, Since: new(now.Add(tt.since))}}}
 		if tt.s.JudgeElection(&set, nil, nil); set.State != tt.want {
 			t.Errorf("%s: state = %s, want %s", name, set.State, tt.want)
+		}
+	}
+}
+
+func TestOwnerDoesNotStartInTheFutureWhileTokensAreAhead(t *testing.T) {
+	granted := time.Now().Add(-time.Minute).UTC()
+	ahead := time.Now().Add(2 * hour)
+	held := Snapshot{At: time.Now(), holds: map[string][]lockclient.Hold{"x": {{Fence: 7, Holder: lockclient.Holder{Since: granted}}}}}
+	for name, tt := range map[string]struct {
+		s      Snapshot
+		stated time.Time
+		want   *time.Time
+	}{
+		"Redis shows the hold":                  {held, ahead, &granted},
+		"Redis is down":                         {Snapshot{Unknown: &api.Unknown{}}, ahead, nil},
+		"Redis is down, and the token is right": {Snapshot{Unknown: &api.Unknown{}}, granted, &granted},
+	} {
+		set := api.ShardSet{Name: "x", Shards: []api.Shard{{Node: "a", Fence: 7, Since: &tt.stated}}}
+		tt.s.JudgeElection(&set, nil, nil)
+		if got := set.Shards[0].Since; fmt.Sprint(got) != fmt.Sprint(tt.want) {
+			t.Errorf("%s: since = %v, want %v", name, got, tt.want)
 		}
 	}
 }

@@ -42,8 +42,9 @@ type Snapshot struct {
 	Suspensions suspension.State
 
 	// holds has the holds of the locks under which work seems to run, by the lock's name.
-	holds     map[string][]lockclient.Hold
-	holdsRead time.Time // by this host's clock
+	holds      map[string][]lockclient.Hold
+	holdsRead  time.Time         // by this host's clock
+	lastFences map[string]uint64 // the last token of each of those locks; 0 if Redis no longer has it
 
 	crontabs      declared.State
 	crontabFaults crontabFaults

@@ -184,11 +184,14 @@ func TestRunThatBeganLateGetsItsWholeIntervalBeforeTheNextIsSkipped(t *testing.T
 
 func TestHeadStartDoesNotPushAtLeastOverTheNextStart(t *testing.T) {
 	aMinuteAgo := uint64(threeAM.Add(-time.Minute).UnixMicro())
-	v := after(api.JobRun{Attempt: 1, Node: "a", Fence: aMinuteAgo, Outcome: api.RunExited, ExitCode: 1})
-	for minHold, want := range map[time.Duration]time.Duration{58 * time.Second: time.Second, 45 * time.Second: 5 * time.Second} {
-		s := &start{node: "a", began: threeAM, minHold: minHold}
-		if got := s.headStartOfOthers(v, s.began); got != want {
-			t.Errorf("with --at-least %v, the host that has failed waits for %v, want %v", minHold, got, want)
+	anHourAhead := uint64(threeAM.Add(time.Hour).UnixMicro())
+	for fence, ended := range map[uint64]time.Time{aMinuteAgo: threeAM.Add(-30 * time.Second), anHourAhead: threeAM.Add(-time.Minute)} {
+		v := after(api.JobRun{Attempt: 1, Node: "a", Fence: fence, Ended: ended, Outcome: api.RunExited, ExitCode: 1})
+		for minHold, want := range map[time.Duration]time.Duration{58 * time.Second: time.Second, 45 * time.Second: 5 * time.Second} {
+			s := &start{node: "a", began: threeAM, minHold: minHold}
+			if got := s.headStartOfOthers(v, s.began); got != want {
+				t.Errorf("with --at-least %v and the token %d, the host that has failed waits for %v, want %v", minHold, fence, got, want)
+			}
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (s *start) refuseLateStart(v view) (d decision, isRefused bool) {
 	case v.Record == nil:
 		reason := fmt.Sprintf("Redis has no record of %s after an outage, so another host may have run it; %s", s.name, checkFirst+s.howToRepeat())
 		return decision{action: giveUp, reason: reason}, true
-	case v.Record.Last.ByHand && time.UnixMicro(int64(v.Record.Last.Fence)).After(s.due.Time): // a fence is the time of its grant
+	case v.Record.Last.ByHand && v.lastGrant().After(s.due.Time):
 		return skipBecause("%s has been run by hand since its time", s.name), true
 	case v.fileHasChanged:
 		return decision{action: giveUp, reason: "its file has changed during an outage; " + s.howToRepeat()}, true

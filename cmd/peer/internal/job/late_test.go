@@ -22,6 +22,12 @@ func TestLateStartRunsOnlyWhatIsStillOwed(t *testing.T) {
 	byHandAt := func(d time.Duration) api.JobRun {
 		return api.JobRun{ByHand: true, Attempt: 1, Node: "b", Fence: uint64(threeAM.Add(d).UnixMicro()), Outcome: api.RunExited}
 	}
+	withTokenAhead := byHandAt(2 * time.Hour)
+	withTokenAhead.Ended = threeAM.Add(-time.Minute)
+	fiveMinutesLater := func(v view) view {
+		v.Now = threeAM.Add(5 * time.Minute)
+		return v
+	}
 	edited := func(v view) view {
 		v.fileHasChanged = true
 		return v
@@ -33,7 +39,8 @@ func TestLateStartRunsOnlyWhatIsStillOwed(t *testing.T) {
 	}{
 		"no host has run it":                 {after(lastNight(good)), run, ""},
 		"it was run by hand before its time": {after(byHandAt(-time.Minute)), run, ""},
-		"it was run by hand since":           {after(lastNight(good), byHandAt(time.Minute)), skip, "by hand"},
+		"that run's token is ahead":          {after(withTokenAhead), run, ""},
+		"it was run by hand since":           {fiveMinutesLater(after(lastNight(good), byHandAt(time.Minute))), skip, "by hand"},
 		"another host has run it":            {edited(after(good)), skip, "b has taken"},
 		"Redis has returned empty":           {view{}, giveUp, "first check whether the work was done; to run it now, use RERUN"},
 		"the file has changed":               {edited(after(lastNight(good))), giveUp, "its file has changed"},

@@ -13,6 +13,7 @@ import (
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
 	"github.com/peerhq/peer/internal/app/jobs/recorder"
+	"github.com/peerhq/peer/internal/app/lockinfo"
 )
 
 // usualDelay is the time that any request may take, for the start of the process and a connection.
@@ -92,9 +93,8 @@ func (a *Attempt) runThatKeptTheLock(ctx context.Context, late time.Duration) (*
 		return -usualDelay < freeFor && freeFor < late
 	}
 	for _, run := range runs {
-		// A fence is the time of its grant, unless the clock was set back. A run begins a moment later, but its
-		// start is recorded late if that report is delayed.
-		keptTheLock := wasKeptSince(time.UnixMicro(int64(run.Fence))) || wasKeptSince(run.Started)
+		// A run begins a moment after its grant, but its start is recorded late if that report is delayed.
+		keptTheLock := wasKeptSince(lockinfo.GrantTime(run.Fence, run.Started)) || wasKeptSince(run.Started)
 		if run.Name == a.request.Name && keptTheLock {
 			return &run, nil
 		}

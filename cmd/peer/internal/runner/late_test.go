@@ -65,6 +65,7 @@ func TestDelayedHostSkipsAJobThatAnotherHostAlreadyRan(t *testing.T) {
 		"just as the lock expires":        {delay: 30 * s, otherRanAt: s / 10, code: exit.Timeout},
 		"its start was recorded late":     {delay: 32 * s, reportDelay: 4 * s, code: exit.Timeout},
 		"Redis was away for all":          {delay: 42 * s, otherRanAt: -60 * s},
+		"an old run's token was ahead":    {delay: 42 * s, reportDelay: -time.Hour},
 		"released by force, to repeat it": {delay: 2 * s, otherRanAt: -5 * s},
 		"it asked to wait":                {delay: 30 * s, wait: 60 * s},
 		"a little late, without history":  {delay: 20 * s, otherRanAt: -60 * s, noHistory: true},

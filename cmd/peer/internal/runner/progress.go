@@ -3,11 +3,13 @@
 package runner
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"syscall"
 
+	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/cmd/peer/internal/guard"
 	"github.com/peerhq/peer/cmd/peer/internal/locker"
 	"github.com/peerhq/peer/cmd/peer/internal/output"
@@ -19,20 +21,21 @@ import (
 // progress tells the user, and systemd, how the work under one lock is going.
 type progress struct {
 	spec    *Spec
+	locks   locker.Locker
 	name    string // of the lock
 	isShard bool   // the candidate reports for all its shards together
 	systemd *sdnotify.Unit
 }
 
 func (a *Attempt) progress() progress {
-	return progress{spec: a.spec, name: a.request.Name, isShard: a.isShard(), systemd: a.systemd}
+	return progress{spec: a.spec, locks: a.locks, name: a.request.Name, isShard: a.isShard(), systemd: a.systemd}
 }
 
 // Waiting prints the position in the lock's queue, on a terminal only. It always warns if the
 // holder is an outer peer command that runs this process, which is a deadlock.
 func (p progress) Waiting(position int, holder lockclient.Holder) {
 	p.systemd.SetStandby(holder.String())
-	if p.runsUnder(holder) {
+	if p.runsUnder() {
 		p.spec.Out.Note("%s is held by the outer command that runs this one, so both may wait for ever: take the lock only once, or use another NAME",
 			output.Cell(p.name))
 		return
@@ -43,15 +46,19 @@ func (p progress) Waiting(position int, holder lockclient.Holder) {
 	p.spec.Out.Note("%s is held by %s; %s in line", output.Cell(p.name), output.Cell(lockinfo.DescribeHolder(holder)), ordinal(position))
 }
 
-// runsUnder reports whether this process descends from the COMMAND that holder runs under the lock.
+// runsUnder reports whether this process descends from a COMMAND that runs under the lock.
 // Such a process inherits the lock's name and fence (fencing token) in its environment. The name
 // alone is no proof, because a daemon may have inherited it from an earlier grant, so the fence
-// must match the current grant. The comparison uses the time of the grant, because a fence is that
-// time in µs, unless the clock of Redis was set back.
-func (p progress) runsUnder(holder lockclient.Holder) bool {
-	return slices.ContainsFunc(p.spec.Environ.EnclosingFences(p.name), func(fence int64) bool {
-		return holder.Since.UnixMilli() == fence/1000
-	})
+// must match the current grant.
+func (p progress) runsUnder() bool {
+	enclosing := p.spec.Environ.EnclosingFences(p.name)
+	if len(enclosing) == 0 {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), historyTimeout)
+	defer cancel()
+	lock, _ := p.locks.Inspect(ctx, p.name) // the wait itself reports an outage
+	return slices.ContainsFunc(lock.Holders, func(hold api.LockHold) bool { return slices.Contains(enclosing, int64(hold.Fence)) })
 }
 
 // Retrying prints why the lock cannot be acquired now, or that it can again.
