@@ -3,6 +3,7 @@ package lockclient_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -306,6 +307,31 @@ func TestRequestsWaitForTheVetosFirstVerdict(t *testing.T) {
 			t.Errorf("Acquire = %v, want a grant", err)
 		}
 	})
+}
+
+func TestUncomparedHostBlamesARedisThatFails(t *testing.T) {
+	for name, tt := range map[string]struct {
+		fault func(w locktest.Env)
+		cause lockclient.Cause
+		waits bool
+	}{
+		"it is down":              {func(w locktest.Env) { w.Redis.Cut() }, lockclient.CauseRefused, true},
+		"it rejects the password": {func(w locktest.Env) { setPassword(w, "secret") }, lockclient.CausePassword, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			locktest.InBubble(t, func(t *testing.T, w locktest.Env) {
+				w.Host("a") // a cut affects only the hosts that exist
+				tt.fault(w)
+				c := w.Client("a", func(cfg *lockclient.Config) { cfg.Veto = func() error { return lockclient.ErrUncompared } })
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				_, err := c.Acquire(ctx, "demo")
+				if causeOf(err) != tt.cause || strings.Contains(fmt.Sprint(err), "alone_after") || (ctx.Err() != nil) != tt.waits {
+					t.Errorf("Acquire = %v, with the context's error %v; want the cause %q, and a wait: %v", err, ctx.Err(), tt.cause, tt.waits)
+				}
+			})
+		})
+	}
 }
 
 func TestSuccessorNeedsItsPredecessorsReplicas(t *testing.T) {

@@ -48,8 +48,12 @@ func runRestart(t *testing.T, name string, f func(w *restartFixture)) {
 	})
 }
 
-func (w *restartFixture) startAgent() {
-	client, err := lockclient.Start(lockclient.Config{URL: "redis://" + w.redis.Addr(), Dial: w.network.Host("10.0.0.2").DialContext})
+func (w *restartFixture) startAgent(changes ...func(*lockclient.Config)) {
+	cfg := lockclient.Config{URL: "redis://" + w.redis.Addr(), Dial: w.network.Host("10.0.0.2").DialContext}
+	for _, change := range changes {
+		change(&cfg)
+	}
+	client, err := lockclient.Start(cfg)
 	if err != nil {
 		w.Fatal(err)
 	}

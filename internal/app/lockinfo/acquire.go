@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/peerhq/peer/internal/base/private"
 	"github.com/peerhq/peer/lockclient"
 )
 
@@ -28,6 +29,9 @@ func AcquireWithin(
 	ctx context.Context, c *lockclient.Client, name string, wait, replyTimeout time.Duration, timedOut error, opts []lockclient.Option,
 ) (*lockclient.Lock, error) {
 	l, err := acquireWithin(ctx, c, name, wait, replyTimeout, timedOut, opts)
+	if errors.Is(err, private.ErrDelayed) { // the wait is not over
+		return nil, err
+	}
 	if u, ok := errors.AsType[*lockclient.UnavailableError](err); ok && u.Cause == lockclient.CauseStarted {
 		return acquireWithin(ctx, c, name, 0, max(firstLockDelay, replyTimeout), timedOut, opts)
 	}
