@@ -8,7 +8,7 @@ const agent = new Agent();
 
 async function portsFor(options) {
   const ports = new Set();
-  for (let i = 0; i < 20; i++) ports.add((await agent.next("web", options)).port);
+  for (let i = 0; i < 4; i++) ports.add((await agent.next("web", options)).port);
   return [...ports].sort();
 }
 

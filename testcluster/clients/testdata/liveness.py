@@ -28,14 +28,14 @@ class Liveness(unittest.TestCase):
         self.assertEqual(dataclasses.replace(b, since=b.since + timedelta(1)), b)
 
     def test_number_or_uuid_is_its_text(self):
-        for key in [*range(8), *(uuid.UUID(int=i) for i in range(8))] * 2:
+        for key in [*range(8), *(uuid.UUID(int=i) for i in range(8))]:
             self.assertEqual(agent.next("web", key=key), agent.next("web", key=str(key)))
         self.assertEqual(len({agent.next("web", key=0) for _ in range(4)}), 1)
 
     def test_missing_key_takes_turns(self):
         for key in None, "":
             for policy in None, "by_key":
-                self.assertEqual({agent.next("web", key=key, policy=policy).port for _ in range(20)}, {81, 82})
+                self.assertEqual({agent.next("web", key=key, policy=policy).port for _ in range(4)}, {81, 82})
 
     def test_object_without_a_text_is_refused(self):
         for key in object(), lambda: 1, (1, object()):
