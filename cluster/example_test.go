@@ -228,6 +228,9 @@ func ExampleCluster_Reach() {
 	for _, r := range anna.Reach(ctx, bert) {
 		fmt.Println(r.Member.Name, r.ToTCP, r.FromTCP, r.ToUDP, r.FromUDP, r.Err)
 	}
+	if percent, err := anna.MeasureLoss(ctx, bert[0]); err != nil || percent == 100 {
+		fmt.Println("no datagram is answered:", err)
+	}
 	up := time.Since(bert[0].Instance.Started())
 	quiet := time.Since(bert[0].Heartbeat())
 	fmt.Println(up < time.Minute, quiet < time.Minute, bert[0].RTT() < time.Second)

@@ -134,6 +134,10 @@ const (
 	// relapseWindow is how long a member must stay in rotation before its next return is undamped
 	// again. (sim)
 	relapseWindow = 300 * time.Second
+
+	// singleOutageWindow is how long after a single outage a member must be in rotation before
+	// dampedSuspectTimeout no longer delays its failure. After repeated outages that takes relapseWindow.
+	singleOutageWindow = time.Minute
 )
 
 // Gossip and anti-entropy. An exchange of tables waits for minSyncInterval, which is longer than

@@ -50,8 +50,8 @@ func TestProbeTestsEachNetworkPathSeparately(t *testing.T) {
 
 func TestProbeRepliesCannotBeGuessed(t *testing.T) {
 	pr := New(&fakeHost{}, Config{Now: time.Now})
-	seen, _ := pr.pending.register() // the attacker is probed too, so it knows one ID
-	_, replies := pr.pending.register()
+	seen, _ := pr.pending.register(1) // the attacker is probed too, so it knows one ID
+	_, replies := pr.pending.register(1)
 	for i := range uint64(100) {
 		_ = pr.HandleFrame(fmt.Appendf(nil, `q{"id":%d}`, i))
 		_ = pr.HandleFrame(fmt.Appendf(nil, `q{"id":%d}`, seen+i))
