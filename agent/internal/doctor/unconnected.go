@@ -25,7 +25,7 @@ func (dr *Doctor) checkUnconnected(d *diagnosis, results []cluster.Reach, includ
 			cannotReach[r.Member.Name] = remote.Unconnected
 		}
 	}
-	probed := func(self, other string) bool { return self == dr.cfg.Name && d.hasBrokenPathTo(other) }
+	probed := func(self, other string) bool { return self == dr.cfg.Name && d.hasFinding(other, brokenPathCodes...) }
 	const fix = "allow TCP and UDP between the two hosts in both directions, or set `advertise` on each to an address that all hosts can reach"
 	for _, from := range slices.Sorted(maps.Keys(cannotReach)) {
 		for _, to := range cannotReach[from] {
@@ -40,10 +40,11 @@ func (dr *Doctor) checkUnconnected(d *diagnosis, results []cluster.Reach, includ
 	}
 }
 
-func (d *diagnosis) hasBrokenPathTo(member string) bool {
+// hasFinding reports whether a finding about member has one of codes.
+func (d *diagnosis) hasFinding(member string, codes ...string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return slices.ContainsFunc(d.Findings, func(f api.Finding) bool {
-		return slices.Contains(brokenPathCodes, f.Code) && slices.Contains(f.About, member)
+		return slices.Contains(codes, f.Code) && slices.Contains(f.About, member)
 	})
 }

@@ -68,7 +68,7 @@ var (
 	descHealth         = desc("gossip_health_score", "Local health score of the gossip protocol: 0 is healthy, and higher is worse.")
 	descEncrypted      = desc("gossip_encrypted", "1 if gossip is encrypted.")
 	descHeartbeatAge   = desc("heartbeat_age_seconds", "Age of the oldest heartbeat among the alive members.")
-	descHeartbeatLimit = desc("heartbeat_limit_seconds", "Upper limit for peer_heartbeat_age_seconds in a healthy cluster of this size.")
+	descHeartbeatLimit = desc("heartbeat_limit_seconds", "Upper limit for peer_heartbeat_age_seconds, which includes relayed heartbeats, in a healthy cluster of this size. It is not the time to detect a failure.")
 	descEvents         = desc("events_total", "Events recorded since this agent started.")
 	descSuspicions     = desc("suspicions_total", "Number of times that this agent saw a member go out of rotation.")
 	descFlaps          = desc("flaps_total", "Number of times that this agent saw a member return to rotation.")
