@@ -24,14 +24,15 @@ import (
 )
 
 // runDocs runs each README code block that is written in the host's language. Each program must
-// pick an instance and print the fence of the "report" lock.
-func (h *host) runDocs(interpreter string) {
-	check(h.client.Register(h.Context(), "web", api.Registration{Port: 8080}))
+// call the sample service and print the fence of the "report" lock.
+func (h *host) runDocs() {
+	h.startBackends("dev-shards", "live", "dead")[1].kill()
+	interpreter := map[string]string{"python": pythonWithLibraries, "node": "node"}[h.language]
 	tag := map[string]string{"python": "python", "node": "js"}[h.language]
 	for _, program := range h.programsOf("README.md", tag) {
 		p := h.start(h.env, interpreter, h.write("program.mjs", program))
 		p.exits()
-		p.expect("127.0.0.1:8080", ".*fence "+h.tellRedis("GET", "peer:{report}:f"))
+		p.expect("live", ".*fence "+h.tellRedis("GET", "peer:{report}:f"))
 	}
 }
 
@@ -94,7 +95,7 @@ func TestDocumentedClientProgramsRun(t *testing.T) {
 		h.env = append(h.env, "PYTHONPATH="+source, "PYTHONDONTWRITEBYTECODE=1")
 		check(os.MkdirAll(h.path("node_modules/@peerhq"), 0o700))
 		check(os.Symlink(source, h.path("node_modules/@peerhq/client")))
-		h.runDocs(map[string]string{"python": "python3", "node": "node"}[h.language])
+		h.runDocs()
 	})
 }
 
@@ -121,7 +122,7 @@ func TestEveryInstallMethodYieldsAWorkingTypedPackage(t *testing.T) {
 				if out, err := cmd.CombinedOutput(); err != nil {
 					h.Fatalf("the installation command failed: %v\n%s", err, out)
 				}
-				h.runDocs(map[string]string{"python": "/usr/bin/python3", "node": "node"}[h.language])
+				h.runDocs()
 			})
 		})
 	}

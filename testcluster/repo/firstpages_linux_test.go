@@ -129,13 +129,13 @@ func follow(t *testing.T, lan *lan, s step) string {
 	return output
 }
 
-// checkClientPrograms asserts that the Python and Node programs have each picked the registered
-// instance and held the lock.
+// checkClientPrograms asserts that the Python and Node programs have each called the sample
+// service and held the lock.
 func checkClientPrograms(t *testing.T, output string) {
 	t.Helper()
-	result := regexp.MustCompile(`(?m)^127\.0\.0\.1:8080\nwriting with fence \d+$`)
+	result := regexp.MustCompile(`(?m)^dev-shards/\d+ on .*\n+writing with fence \d+$`)
 	if got := result.FindAllString(output, -1); len(got) != 2 {
-		t.Errorf("want an address and a fence from each of two programs, got %q", got)
+		t.Errorf("want a response and a fence from each of two programs, got %q", got)
 	}
 }
 

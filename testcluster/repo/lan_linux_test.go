@@ -38,9 +38,9 @@ func inNamespaces(t *testing.T, f func(*lan)) {
 	}
 	// When the first process of a PID namespace ends, the kernel ends all others.
 	unshare := []string{"--net", "--uts", "--pid", "--mount-proc", "--fork", "--kill-child"}
-	const probe = "ip link add type veth && for program in bash nsenter curl jq redis-server python3 npm; do command -v $program; done; ls " + debianWheels + "/wheel-*"
+	const probe = "ip link add type veth && for program in bash nsenter curl jq redis-server python3 npm; do command -v $program; done; ls " + debianWheels + "/wheel-*; /usr/bin/python3 -c 'import requests'"
 	if out, err := exec.Command("unshare", append(unshare, "sh", "-ec", probe)...).CombinedOutput(); err != nil {
-		testenv.Unavailable(t, "netns", fmt.Sprintf("needs root, ip, util-linux, curl, jq, redis-server, npm, python3-venv and python3-wheel-whl: %v %s", err, out))
+		testenv.Unavailable(t, "netns", fmt.Sprintf("needs root, ip, util-linux, curl, jq, redis-server, npm, python3-requests, python3-venv and python3-wheel-whl: %v %s", err, out))
 	}
 	dir := t.TempDir()
 	copySources(t, filepath.Join(dir, workstation))
@@ -115,10 +115,11 @@ const remoteCommands = `
 const debianWheels = "/usr/share/python-wheels"
 
 // workstationEnv lets pip and npm work without a registry, and hides the real host's peer.yaml.
-// Debian's build tools work only with Debian's Python.
+// Debian's build tools work only with Debian's Python. The README runs it only to create a virtual
+// environment, in which pip then finds Debian's requests.
 const workstationEnv = `
 	export PIP_NO_INDEX=1 PIP_FIND_LINKS=` + debianWheels + ` npm_config_offline=true PEER_CONFIG=/dev/null
-	python3() { /usr/bin/python3 "$@"; }`
+	python3() { /usr/bin/python3 "$@" --system-site-packages; }`
 
 func startLAN(t *testing.T, dir string) *lan {
 	if os.Getpid() != 1 {
