@@ -11,23 +11,25 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/testkit/slow"
+	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
 func (p *process) delayMessages() int {
 	return strings.Count(string(must(os.ReadFile(p.stderr))), "still waiting for")
 }
 
-// Redis has lost its data, which pauses the lock for its time to live. The agent asks for the request again every 2 s.
+// Redis has become a replica, so the request cannot queue. The agent asks for it again every 2 s.
 func TestLongWaitLogsItsCauseOnceAndContinues(t *testing.T) {
 	inEach(t, allLanguages, func(h *host) {
-		must(h.client.Acquire(h.Context(), "earlier", api.LockOptions{TTL: time.Minute}))
-		h.tellRedis("FLUSHALL")
-		p := h.drive("lock", "demo", "8000", noLimit, exclusive)
-		p.acquired()
-		p.release()
+		h.tellRedis("REPLICAOF", "127.0.0.1", testenv.FreePort())
+		p := h.drive("lock", "demo", briefly, noLimit, exclusive)
+		h.await("the client logs the delay", func() bool { return p.delayMessages() > 0 })
+		time.Sleep(5 * time.Second)
 		if got := p.delayMessages(); got != 1 {
 			h.Errorf("the client has logged the delay %d times, want once", got)
 		}
+		h.tellRedis("REPLICAOF", "NO", "ONE")
+		p.acquired()
 	})
 }
 
