@@ -218,3 +218,36 @@ func TestDNSNamesInstancesWithAClosedPortAsALastResort(t *testing.T) {
 		}
 	}
 }
+
+// The next regular probe is an hour away when the server listens again.
+func TestReopenedPortIsProbedAtOnce(t *testing.T) {
+	t.Parallel()
+	server, err := net.Listen("tcp", "127.0.0.93:0") // no other test can take a port at this address
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer server.Close()
+	addr := server.Addr().(*net.TCPAddr).AddrPort()
+	a := start(t, func(c *agent.Config) {
+		check := agent.CheckConfig{HTTP: "http://" + addr.String(), Interval: time.Hour, Fall: 1}
+		c.Services = []agent.ServiceConfig{
+			{Name: "web", Addr: addr.Addr().String(), Port: addr.Port(), Check: check},
+			{Name: "witness", Addr: addr.Addr().String(), Port: addr.Port()},
+		}
+	})
+	respond := func(l net.Listener, status int) {
+		_ = http.Serve(l, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
+	}
+	go respond(server, http.StatusTooManyRequests) // a warning ends the frequent probes of a new check
+	awaitText(t, a.HTTPAddr(), "/v1/services/web", "HTTP 429")
+	server.Close()
+	awaitText(t, a.HTTPAddr(), "/v1/services/witness", "port closed")
+
+	restarted, err := net.Listen("tcp", addr.String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer restarted.Close()
+	go respond(restarted, http.StatusOK)
+	awaitText(t, a.HTTPAddr(), "/v1/services/web", `"health":"passing"`)
+}

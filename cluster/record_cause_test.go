@@ -10,7 +10,7 @@ import (
 func TestFullRecordOmitsHealthCauses(t *testing.T) {
 	services := func(n int, cause string) (out []Service) {
 		for i := range n {
-			out = append(out, Service{Name: fmt.Sprint("s", i), Health: "critical", HealthCause: cause, Draining: true})
+			out = append(out, Service{Name: fmt.Sprint("s", i), Health: "critical", HealthCause: cause, Slow: cause != "", Draining: true})
 		}
 		out[0].DrainReason = "deploy"
 		return out
@@ -33,6 +33,15 @@ func TestInvalidHealthCauseIsDroppedFromItsRecord(t *testing.T) {
 		r, err := decodeRecord(fmt.Appendf(nil, `{"services":[{"name":"web","health":%q,"health_cause":%q}]}`, tt.health, tt.cause))
 		if err != nil || r.Services[0].HealthCause != tt.want {
 			t.Errorf("decodeRecord(%s, %q) = %+v, %v; want the cause %q", tt.health, tt.cause, r.Services, err, tt.want)
+		}
+	}
+}
+
+func TestOnlyACriticalServiceIsDecodedAsSlow(t *testing.T) {
+	for health, want := range map[string]bool{"critical": true, "passing": false, "from a later release": false} {
+		r, err := decodeRecord(fmt.Appendf(nil, `{"services":[{"name":"web","health":%q,"slow":true}]}`, health))
+		if err != nil || r.Services[0].Slow != want {
+			t.Errorf("decodeRecord(%s) = %+v, %v; want Slow = %v", health, r.Services, err, want)
 		}
 	}
 }

@@ -141,9 +141,10 @@ func tagChanges(a, b map[string]string) (out []string) {
 	return out
 }
 
-// sameExceptCause ignores the health cause, because programs act on events and the cause is only for people.
+// sameExceptCause ignores why a service is unhealthy, because programs act on events and its health has not changed.
 func sameExceptCause(a, b cluster.Service) bool {
 	a.HealthCause = b.HealthCause
+	a.Slow = b.Slow
 	return reflect.DeepEqual(a, b)
 }
 

@@ -6,8 +6,7 @@
 // succeed although nothing listens at its address, the traffic takes another path, such as DNAT, and
 // the port counts as never seen. A failed lookup changes nothing.
 //
-// The watch connects only to addresses at which the kernel knows no listener, and has no effect on
-// the probes.
+// The watch connects only to addresses at which the kernel knows no listener.
 package portwatch
 
 import (
@@ -63,6 +62,8 @@ type Config struct {
 	Replacements func(key string) []netip.AddrPort
 	// OnChange is called after a result of Finding or HasListened has changed.
 	OnChange func()
+	// OnReopen is called when the closed port of the instance with that key is open again.
+	OnReopen func(key string)
 	Logger   hclog.Logger
 }
 
@@ -202,8 +203,12 @@ func (w *Watcher) poll(host Host, ports []*port) {
 	closedAddrs := map[netip.AddrPort]bool{}
 	for _, p := range ports {
 		listened := p.listened.Load()
+		wasClosed := p.state == closed
 		if ip := cmp.Or(p.IP, hostIP); ip.IsValid() {
 			p.look(host, netip.AddrPortFrom(ip, p.Port), now)
+		}
+		if wasClosed && p.state == open {
+			w.cfg.OnReopen(p.Key)
 		}
 		if p.state == closed {
 			closedAddrs[p.addr] = true

@@ -37,6 +37,7 @@ type world struct {
 	err      error
 	lookups  int
 	changes  int
+	reopened []string
 	log      strings.Builder
 }
 
@@ -75,6 +76,7 @@ func newWorld(t *testing.T) *world {
 		HostIP:       func() netip.Addr { return *w.hostIP.Load() },
 		Replacements: func(string) []netip.AddrPort { return w.others },
 		OnChange:     func() { w.changes++ },
+		OnReopen:     func(key string) { w.reopened = append(w.reopened, key) },
 		Logger:       hclog.New(&hclog.LoggerOptions{Output: &w.log}),
 	})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -232,4 +234,21 @@ func TestLookupsStopAfterDeregistration(t *testing.T) {
 			t.Errorf("got %d port lookups and %d connections, want %d lookups and no connection", w.lookups, w.dials, want)
 		}
 	})
+}
+
+func TestOnlyAClosedPortThatOpensIsReportedAsReopened(t *testing.T) {
+	for script, want := range map[string]string{
+		"checked ok close warned 5s open ok ok": "web",
+		"alone checked ok close ok open ok":     "web",
+		"close checked ok open ok":              "",
+		"checked ok miss ok ok":                 "",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newWorld(t)
+			w.play(t, script)
+			if got := strings.Join(w.reopened, " "); got != want {
+				t.Errorf("%s: OnReopen calls = %q, want %q", script, got, want)
+			}
+		})
+	}
 }

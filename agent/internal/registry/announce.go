@@ -51,6 +51,7 @@ func (r *Registry) Announcement() Announcement {
 		hasPortFinding := len(statuses) == 1 && statuses[0].Kind == string(api.CheckPort) && !e.isAbandoned()
 		if len(e.activeChecks()) > 0 || hasPortFinding {
 			s.Health, s.HealthCause = checks.Summarize(statuses)
+			s.Slow = r.isSlow(s.Key(), statuses)
 		} else if e.hold != nil {
 			st := e.hold.status()
 			s.Health = st.Health
@@ -59,6 +60,12 @@ func (r *Registry) Announcement() Announcement {
 		out.Services = append(out.Services, s)
 	}
 	return out
+}
+
+// isSlow reports whether late answers are the only fault of a service whose checks have these statuses.
+func (r *Registry) isSlow(key string, statuses []checks.Status) bool {
+	_, hasPortFault := r.ports.Finding(key)
+	return !hasPortFault && checks.OnlySlow(statuses)
 }
 
 // Sync returns when the cluster's View contains all changes that were made before the

@@ -17,6 +17,7 @@ const (
 	causeRefused         = "connection refused"
 	causeConnection      = "connection failed"
 	causeDNS             = "DNS lookup failed"
+	causeToHTTPS         = "redirected to HTTPS"
 	causeProtocol        = "invalid response"
 	causeTLS             = "TLS handshake failed"
 	causeCAFile          = "CA file unusable"

@@ -27,7 +27,7 @@ var (
 type Config struct {
 	// Dial connects to a target. Default: net.Dialer.DialContext.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
-	// OnChange is called after the health or cause of a check of the service called name has
+	// OnChange is called after the health, cause or lateness of a check of the service called name has
 	// changed, from several goroutines. It must not block for long and must not call
 	// Close. Default: none.
 	OnChange func(name string)
@@ -51,12 +51,13 @@ type Status struct {
 	Since        time.Time     // when Health last changed
 	Checked      time.Time     // when the last result came; zero before the first
 	Took         time.Duration // the duration of the last probe
+	Late         bool          // the probes time out, but a good answer follows
 }
 
 // Checker runs the checks of this host's services. All methods may be called from any
 // goroutine.
 //
-// Goroutines: one per check, so that a target that does not answer delays no other check.
+// Goroutines: each check has its own, so that a target that does not answer delays no other check.
 // Close stops them and waits for them.
 type Checker struct {
 	cfg    Config
@@ -82,6 +83,7 @@ type check struct {
 	streak    int // consecutive results better than status.Health; negative if they are worse
 	causes    causeStreak
 	recovery  recovery
+	lateness  lateness
 	passBegan time.Time // when the latest probe started; zero unless it passed
 }
 
@@ -152,6 +154,7 @@ func (c *Checker) start(name string, spec Spec, previous []*check) *check {
 	for _, old := range previous {
 		if old.spec.address() == spec.address() && old.spec.ID == spec.ID {
 			same = append(same, old.status)
+			chk.lateness.hasPassed = chk.lateness.hasPassed || old.lateness.hasPassed
 		}
 	}
 	if len(same) > 0 && Worst(same).Health != Critical {
@@ -251,7 +254,7 @@ func (c *Checker) applyReport(name string, index int, health, output string, at 
 
 // Recheck says that the service called name may be back. Each of its checks that has found it
 // unhealthy probes now, or recheckPause after its last probe, and allows a quick return. Recheck
-// ignores the registrations of a service that keeps failing soon after them.
+// ignores the registrations and reopened ports of a service that keeps failing soon after them.
 func (c *Checker) Recheck(name string, reason Reason) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -361,7 +364,12 @@ func (c *Checker) runProbe(chk *check, atOnce bool) (recordedAt time.Time) {
 		recordedAt = time.Now()
 		recordedOutput = res.output
 	}
-	res := c.probe(chk.ctx, chk.spec, record)
+	var res result
+	if c.mayListen(chk) {
+		res = c.probeAndListen(chk, record)
+	} else {
+		res = c.probe(chk.ctx, chk.spec, record)
+	}
 	if recordedAt.IsZero() {
 		record(res)
 		return recordedAt
@@ -392,6 +400,7 @@ func (c *Checker) recordResult(chk *check, res result, took time.Duration, atOnc
 		changed = chk.setHealth(health, output)
 	}
 	causeChanged := chk.causes.update(&chk.status, res, changed)
+	latenessChanged := chk.lateness.observe(&chk.status, res)
 	chk.recovery.observe(health, changed && better)
 	if first && health != Passing {
 		chk.recovery.allow(added)
@@ -406,7 +415,7 @@ func (c *Checker) recordResult(chk *check, res result, took time.Duration, atOnc
 		c.cfg.OnPass(chk.service, began)
 	}
 	switch {
-	case changed, causeChanged:
+	case changed, causeChanged, latenessChanged:
 		c.notifyChange(chk, health, output)
 	case first: // log the first result even if it equals the initial health
 		c.log(chk, health, output)

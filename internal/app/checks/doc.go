@@ -4,8 +4,9 @@
 // It knows nothing about gossip: a callback reports that the health of a service has
 // changed, and the caller then reads the new status from the Checker.
 //
-// A target that is slow, silent, or sends garbage or endless data costs one connection for the
-// length of a timeout, and a bounded amount of memory. It delays no other check. Only the status of
+// A target that is slow, silent, or sends garbage or endless data costs at most two connections,
+// and a bounded amount of memory: one for the current probe, and one for a probe that has timed out and
+// may still get a late answer (see [OnlySlow]). It delays no other check. Only the status of
 // a target's answer is shown, so a check cannot be used to read data that only this host can reach.
 // Redirects are followed on the same host and port only. No status, log line or error contains the
 // value of a header.
@@ -14,6 +15,6 @@
 // otherwise, and its first result sets the health. From then on the health improves after Spec.Rise
 // consecutive better results, and worsens after Spec.Fall consecutive worse ones. These results
 // are an interval apart, with two exceptions. A new check probes more often until its service is
-// first in rotation. And if Spec.Rise is not set, a service that was stable, was undrained or has
-// registered again gets one quick return: its first better result is confirmed after 250 ms.
+// first in rotation. And if Spec.Rise is not set, a service that was stable, was undrained, has
+// registered again or has reopened its port gets one quick return: its first better result is confirmed after 250 ms.
 package checks

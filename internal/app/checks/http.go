@@ -24,11 +24,27 @@ const (
 	bodyWait = 100 * time.Millisecond
 
 	useHTTPSHint = "; if it speaks TLS, use https://"
+	hostHint     = "; if it accepts only its public name, add the header 'Host: NAME'"
 )
 
-// probeHTTP performs an HTTP check, and follows redirects. It calls onEarlyResult if the body of
+// proxyHint returns the advice for a target that redirects to HTTPS, unless s follows it already.
+func (s Spec) proxyHint() string {
+	for name := range s.Header {
+		if strings.EqualFold(name, "X-Forwarded-Proto") {
+			return ""
+		}
+	}
+	return "; if a proxy handles its TLS, add the header 'X-Forwarded-Proto: https'"
+}
+
+// afterUpgrade explains the failure of a request that followed a redirect from HTTP to HTTPS.
+func (s Spec) afterUpgrade(failure result) result {
+	return result{Critical, causeToHTTPS, "redirected to HTTPS, and then: " + failure.output + s.proxyHint()}
+}
+
+// probeHTTP performs an HTTP check, and follows redirects. It calls p.onEarlyResult if the body of
 // the final response takes longer than bodyWait.
-func (c *Checker) probeHTTP(ctx context.Context, s Spec, onEarlyResult func(result)) (res result, err error) {
+func (c *Checker) probeHTTP(ctx context.Context, s Spec, p *progress) (res result, err error) {
 	u, err := url.Parse(s.HTTP)
 	if err != nil {
 		return result{}, err
@@ -46,7 +62,7 @@ func (c *Checker) probeHTTP(ctx context.Context, s Spec, onEarlyResult func(resu
 			unfinished := status + ", but does not finish the body" + hint
 			bodyErr := discardBody(resp.Body, func() {
 				if u == nil {
-					onEarlyResult(result{res.health, res.cause, unfinished})
+					p.onEarlyResult(result{res.health, res.cause, unfinished})
 				}
 			})
 			res.output = status + hint
@@ -60,6 +76,9 @@ func (c *Checker) probeHTTP(ctx context.Context, s Spec, onEarlyResult func(resu
 		}
 		if u == nil {
 			return res, nil
+		}
+		if u.Scheme != req.URL.Scheme {
+			p.upgraded.Store(true)
 		}
 		if code != http.StatusTemporaryRedirect && code != http.StatusPermanentRedirect && method != http.MethodHead {
 			method = http.MethodGet
@@ -77,20 +96,35 @@ func (s Spec) classifyResponse(req *http.Request, resp *http.Response, redirects
 		return Passing, "", nil
 	case code == http.StatusTooManyRequests:
 		return Warning, "", nil
-	case code == http.StatusBadRequest && req.URL.Scheme == "http": // TLS servers answer plain HTTP with 400
-		return Critical, useHTTPSHint, nil
+	case code == http.StatusBadRequest, code == http.StatusForbidden, code == http.StatusMisdirectedRequest:
+		return Critical, refusalHint(req, code), nil
 	case code < 300 || code >= 400 || location == "":
 		return Critical, "", nil
-	case s.DisableRedirects:
-		return Critical, "; disable_redirects is set", nil
 	case redirects == maxRedirects:
 		return Critical, "; too many redirects", nil
 	}
+	if req.URL.Scheme == "http" && strings.HasPrefix(strings.ToLower(location), "https:") {
+		hint = ", a redirect to HTTPS" + s.proxyHint()
+	}
+	if s.DisableRedirects {
+		return Critical, hint + "; disable_redirects is set", nil
+	}
 	next = redirectTarget(req, location)
 	if next == nil {
-		return Critical, "; a check follows redirects on the same host and port only: check the final URL", nil
+		return Critical, hint + "; a check follows redirects on the same host and port only: check the final URL", nil
 	}
 	return "", "", next
+}
+
+// refusalHint returns the advice for a status with which frameworks refuse an unknown Host header.
+func refusalHint(req *http.Request, code int) (hint string) {
+	if req.Host == "" {
+		hint = hostHint
+	}
+	if code == http.StatusBadRequest && req.URL.Scheme == "http" { // TLS servers answer plain HTTP with 400
+		hint += useHTTPSHint
+	}
+	return hint
 }
 
 // discardBody reads body to its end or to maxBody. It calls onSlow if that takes longer than

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"os"
 	"strings"
+	"sync/atomic"
 
 	"github.com/peerhq/peer/internal/base/neterr"
 )
@@ -34,25 +35,44 @@ type result struct{ health, cause, output string }
 // probe checks a target once, and returns within s.Timeout. If the health is known long before the
 // probe ends, probe first passes it to onEarlyResult, once.
 func (c *Checker) probe(ctx context.Context, s Spec, onEarlyResult func(result)) result {
+	return c.probeWith(ctx, s, &progress{onEarlyResult: onEarlyResult})
+}
+
+// progress tells the caller of a probe how far it has got.
+type progress struct {
+	onEarlyResult func(result)
+	upgraded      atomic.Bool // the probe has followed a redirect from HTTP to HTTPS
+}
+
+// probeWith is like probe, and keeps p up to date.
+func (c *Checker) probeWith(ctx context.Context, s Spec, p *progress) result {
 	ctx, cancel := context.WithTimeout(ctx, s.Timeout)
 	defer cancel()
 	var res result
 	var err error
 	switch {
 	case s.HTTP != "":
-		res, err = c.probeHTTP(ctx, s, onEarlyResult)
+		res, err = c.probeHTTP(ctx, s, p)
 	case s.GRPC != "":
 		res, err = c.probeGRPC(ctx, s)
 	default:
 		res, err = c.probeTCP(ctx, s)
 	}
-	switch {
-	case err == nil:
+	if err == nil {
 		return res
-	case ctx.Err() != nil:
-		return result{Critical, causeTimeout, fmt.Sprintf("no answer within %v", s.Timeout)}
 	}
-	return result{Critical, errorCause(err), describeError(err)}
+	failure := result{Critical, errorCause(err), describeError(err)}
+	if ctx.Err() != nil {
+		failure = s.timedOut()
+	}
+	if p.upgraded.Load() {
+		return s.afterUpgrade(failure)
+	}
+	return failure
+}
+
+func (s Spec) timedOut() result {
+	return result{Critical, causeTimeout, fmt.Sprintf("no answer within %v", s.Timeout)}
 }
 
 func (c *Checker) probeTCP(ctx context.Context, s Spec) (result, error) {

@@ -13,13 +13,16 @@ const (
 )
 
 // recovery decides whether an unhealthy service may return quickly, which means that its first
-// better result is confirmed without waiting for an interval. A stable period, an undrain or a
-// registration allows one quick return. A service in a crash loop uses that up and earns no other.
+// better result is confirmed without waiting for an interval. A stable period, an undrain, a
+// registration or a reopened port allows one quick return. A service in a crash loop uses that up and
+// earns no other.
 type recovery struct {
 	quick             bool // the next return may be quick
 	registered        bool // the service has registered since its last return
 	passes            int  // consecutive passing results
 	registeredReturns int  // returns that followed a registration, since the last stable period
+	reopened          bool // its port has opened again since its last return
+	reopenedReturn    bool // a return has followed such an opening, since the last stable period
 }
 
 // observe records the result of a probe, and whether that result improved the health.
@@ -28,6 +31,8 @@ func (r *recovery) observe(result string, improved bool) {
 		if r.registered {
 			r.registeredReturns++
 		}
+		r.reopenedReturn = r.reopenedReturn || r.reopened
+		r.reopened = false
 		r.quick = false
 		r.registered = false
 	}
@@ -39,16 +44,23 @@ func (r *recovery) observe(result string, improved bool) {
 	if r.passes >= stablePasses {
 		r.quick = true
 		r.registeredReturns = 0
+		r.reopenedReturn = false
 	}
 }
 
 // allow allows a quick return for the given reason, and reports whether it did.
 func (r *recovery) allow(reason Reason) bool {
-	if reason == Registered {
+	switch reason {
+	case Registered:
 		if r.registeredReturns >= maxRegisteredReturns {
 			return false
 		}
 		r.registered = true
+	case Reopened:
+		if r.reopenedReturn {
+			return false
+		}
+		r.reopened = true
 	}
 	r.quick = true
 	return true
@@ -61,5 +73,6 @@ type Reason int
 const (
 	Undrained Reason = iota
 	Registered
-	added // the check is new, and the service may still be starting
+	Reopened // its port was closed, and is open again
+	added    // the check is new, and the service may still be starting
 )

@@ -102,6 +102,14 @@ func TestCrashLoopingServiceReturnsToRotationALimitedNumberOfTimes(t *testing.T)
 			registeringLoop(a)
 			stable(a)
 		}},
+		{name: "its port reopens at each start", before: nothing, atEachStart: []Reason{Reopened}, wantReturns: 1},
+		{name: "reopens, and was stable since its last loop", atEachStart: []Reason{Reopened}, wantReturns: 1, before: func(a *crashingApp) {
+			a.crashLoop(Reopened)
+			stable(a)
+		}},
+		{name: "reopening leaves the returns of a registration", atEachStart: []Reason{Registered}, wantReturns: 2, before: func(a *crashingApp) {
+			a.crashLoop(Reopened)
+		}},
 		{name: "an undrain always counts", before: registeringLoop, atEachStart: []Reason{Undrained}, wantReturns: 10},
 		{name: "explicit rise", rise: DefaultRise, before: stable, atEachStart: []Reason{Registered, Undrained}},
 	} {
@@ -131,6 +139,22 @@ func TestRecheckDoesNotShortenExplicitRiseThreshold(t *testing.T) {
 		}
 		if took := time.Since(firstPass); took < 35*time.Second || took > 45*time.Second {
 			t.Errorf("the service became healthy %v after its first passing probe, want about 40s (four intervals)", took)
+		}
+	})
+}
+
+func TestServerReturnsSoonAfterItsPortReopensOncePerStablePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := startCrashingApp(t, 0)
+		for period := range 3 {
+			a.crash()
+			a.up.Store(true)
+			a.checker.Recheck("web", Reopened)
+			time.Sleep(recheckPause + startingPause + time.Millisecond)
+			if !a.isHealthy() {
+				t.Errorf("period %d: the server is not healthy %v after its port has opened", period, recheckPause+startingPause)
+			}
+			time.Sleep(2 * time.Minute)
 		}
 	})
 }
