@@ -10,6 +10,7 @@ import (
 	"github.com/peerhq/peer/agent/internal/election"
 	"github.com/peerhq/peer/agent/internal/endpoint"
 	"github.com/peerhq/peer/agent/internal/httpserver"
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/describe"
 	"github.com/peerhq/peer/internal/base/naming"
@@ -152,6 +153,9 @@ func (src consulSource) instance(e *catalog.Endpoint) consul.Instance {
 		ID: s.Key(), Service: s.Name, Node: consulNode(e.Member), Addr: s.Addr, Port: s.Port, Tags: s.Tags, Meta: s.Meta, Weight: e.Weight(),
 		Health: s.Health, Drain: consul.Drain{Enabled: s.Draining, Reason: s.DrainReason}, TaggedAddresses: s.TaggedAddresses,
 		Status: e.Status(), Output: src.output(e),
+	}
+	if !e.Healthy() { // as in Consul, a slow instance is no last resort
+		i.Status = rotation.Out
 	}
 	if e.Eligible() { // the owner of a shard is in rotation on a damped host too
 		i.Node.UnhealthyReason = ""

@@ -188,6 +188,9 @@ func (src dnsSource) Service(q dns.ServiceQuery) ([]dns.Target, bool) {
 	}
 	key := fmt.Sprintf("dns next=%t %s %s", q.Next, q.Kind, q.Tag)
 	roundRobin = roundRobin.Where(key, tagged)
+	if q.Next && service.DefaultPolicy() == selector.Weighted {
+		roundRobin = byWeight(roundRobin, q.Kind)
+	}
 	out := make([]dns.Target, 0, len(service.Endpoints))
 	havePreferred := false
 	for e, tier := range roundRobin.Order(selector.Want{}) {
@@ -210,6 +213,16 @@ func (src dnsSource) Service(q dns.ServiceQuery) ([]dns.Target, bool) {
 		_, _ = roundRobin.Next()
 	}
 	return out, true
+}
+
+// byWeight returns a weighted selector for an answer that has one record of this kind. It leaves out
+// the instances without such a record, whose turns would otherwise go to their neighbors.
+func byWeight(s *selector.Selector[*catalog.Endpoint], kind string) *selector.Selector[*catalog.Endpoint] {
+	usable := s.Where("usable", func(e *catalog.Endpoint) bool { return !e.Unhealthy() && dnsTarget(e).MatchesKind(kind) })
+	if usable.Len() > 0 {
+		s = usable
+	}
+	return s.With(selector.Weighted)
 }
 
 // dnsTagFilter returns the filter of a query for tag, which may be empty.

@@ -283,3 +283,24 @@ func TestDNSWorksWithInvalidMemberName(t *testing.T) {
 		})
 	}
 }
+
+// The heaviest instance has no IPv4 address, so it must not distort the shares of A records.
+func TestDNSNextNameFollowsWeights(t *testing.T) {
+	t.Parallel()
+	a := start(t, func(c *agent.Config) {
+		c.DNS.Addr = "127.0.0.1:0"
+		for addr, weight := range map[string]int{"10.0.0.1": 9, "10.0.0.2": 1, "fd00::1": 1000} {
+			c.Services = append(c.Services, agent.ServiceConfig{Name: "web", ID: fmt.Sprint("w", weight), Addr: addr, Port: 80, Weight: &weight})
+		}
+	})
+	testenv.Eventually(t, "DNS returns both instances", func() bool { return len(queryAddresses(t, a, "web", mdns.TypeA)) == 2 })
+	canary := 0
+	for range 1000 {
+		if queryName(t, a, "web.next.peer.", mdns.TypeA)[0].(*mdns.A).A.String() == "10.0.0.2" {
+			canary++
+		}
+	}
+	if canary < 60 || canary > 140 { // more than eight standard deviations
+		t.Errorf("the instance with a tenth of the weight got %d of 1000 lookups, want about 100", canary)
+	}
+}

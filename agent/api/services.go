@@ -93,6 +93,10 @@ type ServiceInstance struct {
 	// member's current State. Other damped instances are preferred to it.
 	AgentRestarting bool `json:"agent_restarting,omitempty"`
 
+	// Slow is set if the instance is critical only because good answers to its checks come late. It is
+	// eligible if no other instance is, not even a damped one.
+	Slow bool `json:"slow,omitempty"`
+
 	// Shards is set only for an instance that the owner of an election's shard announces. It
 	// is the election's number of shards, or 1 for a single leader. The meta key "shard" has
 	// the index of the instance's shard.
@@ -109,7 +113,7 @@ type ServiceHealth string
 const (
 	HealthPassing  ServiceHealth = "passing"
 	HealthWarning  ServiceHealth = "warning"  // picked only if no other instance is left
-	HealthCritical ServiceHealth = "critical" // out of rotation
+	HealthCritical ServiceHealth = "critical" // out of rotation, unless only slow instances are left
 )
 
 // LocalService contains the details of a service that only the agent on its own host

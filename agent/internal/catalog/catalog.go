@@ -120,8 +120,8 @@ const refreshInterval = time.Second
 
 // Selector returns the selector that load-balances the service called name, or the members
 // themselves if name is empty. It returns nil if no member runs the service. matches is the filter
-// that the caller will apply: if no instance in rotation passes it, the selector has the damped or
-// restarting instances. policy says whether its loads or round-trip times must be current.
+// that the caller will apply: if no instance in rotation passes it, the selector has the damped,
+// restarting or slow instances. policy says whether its loads or round-trip times must be current.
 func (c *Catalog) Selector(name string, matches func(*Endpoint) bool, policy selector.Policy) *selector.Selector[*Endpoint] {
 	c.mu.Lock()
 	defer c.mu.Unlock()

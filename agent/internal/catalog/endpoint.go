@@ -50,12 +50,16 @@ func (e *Endpoint) Load() (float64, bool) { return e.Member.Load(e.Service.Key()
 // Eligible reports whether e is in rotation, that is, whether it may be selected for any query.
 func (e *Endpoint) Eligible() bool { return e.Status() == rotation.In }
 
-// Status returns whether e is in rotation, out of it, or on a host that is a last resort. The owner
-// of a shard stays in rotation on such a host, because no other instance can serve its shard.
+// Status returns whether e is in rotation, out of it, or a last resort. The owner of a shard stays
+// in rotation on a host that is a last resort, because no other instance can serve its shard.
 func (e *Endpoint) Status() rotation.Status {
 	draining, _ := e.Draining()
 	switch {
-	case draining, e.Service.Health == checks.Critical:
+	case draining:
+		return rotation.Out
+	case e.Service.Slow && election.Serving(&e.Member):
+		return rotation.Slow
+	case e.Service.Health == checks.Critical:
 		return rotation.Out
 	case e.Restarting:
 		return rotation.Restarting
@@ -72,8 +76,12 @@ func (e *Endpoint) Status() rotation.Status {
 // isFallback reports whether e is selected only if no instance in rotation matches.
 func (e *Endpoint) isFallback() bool {
 	status := e.Status()
-	return status == rotation.Damped || status == rotation.Restarting
+	return status != rotation.In && status != rotation.Out
 }
+
+// Healthy reports whether e may be selected, and is not just slow. Only such an instance shows that
+// its service is up.
+func (e *Endpoint) Healthy() bool { return e.Status() > rotation.Slow }
 
 // OnlyPortClosed reports whether e's port is closed, and nothing else keeps e out of rotation.
 func (e *Endpoint) OnlyPortClosed() bool {

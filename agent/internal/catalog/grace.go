@@ -25,6 +25,8 @@ type graceTable struct {
 	byMember map[string][]grace // keyed by the member's name, which outlasts a restart
 	nextEnd  time.Time          // when the first grace period ends; zero if there is none
 	changed  map[string]bool    // the services that have changed since takeChanges
+
+	vacancies vacancies // what a shard gets instead of a grace period
 }
 
 // A grace is the grace period of one instance.
@@ -34,7 +36,7 @@ type grace struct {
 }
 
 func newGraceTable() *graceTable {
-	return &graceTable{view: &cluster.View{}, byMember: map[string][]grace{}, changed: map[string]bool{}}
+	return &graceTable{view: &cluster.View{}, byMember: map[string][]grace{}, changed: map[string]bool{}, vacancies: vacancies{}}
 }
 
 // update starts and ends grace periods. It ignores a View that is older than the last one.
@@ -45,7 +47,9 @@ func (t *graceTable) update(v *cluster.View, now time.Time) {
 		return
 	}
 	if isNewer {
+		t.vacancies.prune(now)
 		for _, d := range differences(t.view, v) {
+			t.vacancies.observe(d, now)
 			if mayBeRestart(d, now) {
 				t.start(cmp.Or(d.after, d.before), now)
 			}
@@ -78,7 +82,7 @@ func (t *graceTable) start(m *cluster.Member, now time.Time) {
 	for _, service := range m.Services {
 		e := &Endpoint{Member: *m, Service: service, Restarting: true}
 		hasGrace := slices.ContainsFunc(t.byMember[m.Name], func(g grace) bool { return g.endpoint.Service.Key() == service.Key() })
-		if e.ownsShard() || hasGrace || e.Status() == rotation.Out {
+		if e.ownsShard() || hasGrace || !e.Healthy() {
 			continue
 		}
 		t.byMember[m.Name] = append(t.byMember[m.Name], grace{e, now.Add(restart.AgentWindow)})

@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/election"
+	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/agent/internal/text"
 	"github.com/peerhq/peer/cluster"
 	"github.com/peerhq/peer/internal/app/describe"
@@ -28,7 +29,7 @@ func (c *Catalog) PickCounts() *PickCounts { return &c.picks }
 // service, members. It returns the load balancer's pick, followed by others in
 // failover order. If no peer is live or matches q, the error is an *api.Problem. With q.Explain
 // it describes the choice without advancing the rotation. Right after a restart of this agent, Next
-// may block for up to restart.CatchUpWindow.
+// may block for up to restart.CatchUpWindow, and during the handover of a shard for up to handoverWindow.
 func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 	if err := c.cfg.CheckSettled(); err != nil {
 		return api.Next{}, err
@@ -38,24 +39,23 @@ func (c *Catalog) Next(q api.NextQuery) (api.Next, error) {
 		return api.Next{}, err
 	}
 	q = c.splitLists(q)
-	byKey := q.Policy == "" && q.Key != "" && !q.Explain
-	if byKey && election.IsSharded(c.State().view, q.Service) {
+	if q.Policy == "" && q.Key != "" {
+		q.Policy = api.PolicyByKey
+	}
+	if q.Policy == api.PolicyByKey && q.Key != "" && c.isSharded(q) {
 		q.Policy = api.PolicyOwner
 	}
 	if q.Policy == api.PolicyOwner { // route to the elected owner of the key's shard
 		return c.nextOwner(q)
 	}
-	policy := selector.RoundRobin
+	policy := c.State().Find(q.Service).DefaultPolicy()
 	if q.Policy != "" {
 		p, err := selector.ParsePolicy(string(q.Policy))
 		if err != nil {
 			return api.Next{}, api.KindBadRequest.Problem(fmt.Sprintf("%v, %s", err, api.PolicyOwner),
-				"use one of these policies, or omit the policy for round_robin")
+				"use one of these policies, or omit the policy for round robin by weight")
 		}
 		policy = p
-	}
-	if q.Key != "" && q.Policy == "" {
-		policy = selector.ByKey
 	}
 	if len(q.ServiceTags) > 0 && q.Service == "" {
 		return api.Next{}, api.KindBadRequest.Problem("service_tag without service", "add service=NAME, or use tag=KEY:VALUE to filter by member tags")
@@ -135,8 +135,11 @@ func (c *Catalog) explain(out *api.Next, s *selector.Selector[*Endpoint], q api.
 			e := st.Peer
 			seen[key{e.Member.Instance, e.id()}] = true
 			entry := e.explainEntry(st.Rank, c.withHealthCause(e, st.Why))
-			if e.Restarting {
+			switch e.Status() {
+			case rotation.Restarting:
 				entry.Why = strings.TrimSuffix("its agent has just stopped and may be restarting; "+st.Why, "; ")
+			case rotation.Slow:
+				entry.Why = strings.TrimSuffix("health is critical because it answers late, but no other instance is left; "+st.Why, "; ")
 			}
 			entry.Share = st.Share
 			entry.Strikes = st.Strikes // consecutive failed requests

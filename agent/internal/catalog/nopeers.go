@@ -78,7 +78,7 @@ func (c *Catalog) ExplainOutOfRotation(node, name string) string {
 		for _, e := range service.OnMember(node) {
 			matchesID := !isServiceName && e.Service.Key() == name
 			selected := service.Name == name || matchesID
-			inUse := e.Status() == service.selected(matchesAll)
+			inUse := e.Healthy() && e.Status() == service.selected(matchesAll)
 			if why := e.IneligibleReason(); !inUse && e.Member.Self && selected {
 				if key := e.Service.Key(); key != name {
 					why = key + ": " + why

@@ -45,7 +45,7 @@ func (c *Catalog) Service(name string, since uint64) (api.ServiceGroup, error) {
 		return api.ServiceGroup{Name: name, Index: s.Index}, nil
 	}
 	nodes, known := service.ChangedSince(since) // nodes are the names of the changed members
-	// Whether a damped instance is eligible depends on the others, so it is never left out.
+	// Whether a damped or slow instance is eligible depends on the others, so it is never left out.
 	if since == 0 || !known || len(nodes) == 0 || service.anyFallback {
 		return c.apiGroup(service), nil
 	}
@@ -84,11 +84,13 @@ func (s *Service) Tags() []string {
 
 // apiInstance converts an endpoint to its API form. selected is the status of the eligible instances.
 func (c *Catalog) apiInstance(e *Endpoint, selected rotation.Status) api.ServiceInstance {
+	status := e.Status()
 	out := api.ServiceInstance{
 		ID: e.Service.Key(), Node: e.Member.Name, Addr: e.Addr(), Port: e.Port(),
 		Tags: e.Service.Tags, Weight: e.Weight(), Health: api.ServiceHealth(e.Service.Health),
 		HealthCause: e.Service.HealthCause,
-		Meta:        e.Service.Meta, State: api.State(e.Member.State), Eligible: e.Status() == selected, Damped: e.isFallback(),
+		Meta:        e.Service.Meta, State: api.State(e.Member.State), Eligible: status == selected,
+		Damped: status == rotation.Damped || status == rotation.Restarting, Slow: status == rotation.Slow,
 		AgentRestarting: e.Restarting, NodeTags: e.Member.Tags, RTTMS: text.Millis(e.Member.RTT()), Self: e.Member.Self,
 	}
 	out.Draining, out.DrainReason = e.Draining()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/peerhq/peer/agent/internal/rotation"
 	"github.com/peerhq/peer/cluster"
+	"github.com/peerhq/peer/selector"
 )
 
 // State is an immutable index of the services and instances in one cluster.View, which is a
@@ -32,7 +33,8 @@ type Service struct {
 
 	reported      []*Endpoint // what the members report now
 	restarting    []*Endpoint // in Endpoints, each replaces the reported instance with its member name and key
-	anyFallback   bool        // some instance is damped or restarting
+	anyFallback   bool        // some instance is damped, restarting or slow
+	weighted      bool        // the instances differ in weight
 	changes       []change    // the most recent changes, oldest first
 	completeAfter uint64      // the field changes is complete for versions above this one
 }
@@ -147,9 +149,16 @@ func matchesAll(*Endpoint) bool { return true }
 // EligibleCount returns the number of instances of s that a query without filters selects from.
 func (s *Service) EligibleCount() int { return len(s.withStatus(s.selected(matchesAll))) }
 
-// AnyEligible reports whether any instance of s may be selected.
-func (s *Service) AnyEligible() bool {
-	return s.anyFallback || slices.ContainsFunc(s.Endpoints, (*Endpoint).Eligible)
+// AnyEligible reports whether any instance of s may be selected. A slow one does not count, so that
+// a service with only slow instances is reported as down.
+func (s *Service) AnyEligible() bool { return slices.ContainsFunc(s.Endpoints, (*Endpoint).Healthy) }
+
+// DefaultPolicy returns the policy for callers that name none. s may be nil.
+func (s *Service) DefaultPolicy() selector.Policy {
+	if s != nil && s.weighted {
+		return selector.Weighted
+	}
+	return selector.RoundRobin
 }
 
 // Drained reports whether every instance of s is draining.
@@ -298,8 +307,10 @@ func (s *Service) withEdits(edits []edit, restarting []*Endpoint, index uint64) 
 		changes = append(changes, change{index, e.Member.Name})
 	}
 	out.anyFallback = len(restarting) > 0 || slices.ContainsFunc(out.reported, func(e *Endpoint) bool {
-		return e.Member.State == cluster.Suspect && e.isFallback()
+		mayBeFallback := e.Member.State == cluster.Suspect || e.Service.Slow
+		return mayBeFallback && e.isFallback()
 	})
+	out.weighted = slices.ContainsFunc(out.Endpoints, func(e *Endpoint) bool { return e.Weight() != out.Endpoints[0].Weight() })
 	if len(changes) > 0 {
 		out.Index = index
 		out.appendChanges(changes)

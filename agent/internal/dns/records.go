@@ -65,7 +65,7 @@ func (z *zone) serviceRecords(q dns.Question, selectors []instanceSelector) (r r
 // firstOfKind returns a list of the first instance that can answer a query of that kind, or nil.
 func firstOfKind(live []Target, kind string) []Target {
 	for _, t := range live {
-		if t.matchesKind(kind) {
+		if t.MatchesKind(kind) {
 			return []Target{t}
 		}
 	}

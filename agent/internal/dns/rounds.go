@@ -26,7 +26,7 @@ type RoundRandomizer struct {
 func (r *RoundRandomizer) ExtraSteps(key, kind string, order []Target) int {
 	var usable []int // positions in order of the instances that can appear in the answer
 	for i, t := range order {
-		if t.matchesKind(kind) {
+		if t.MatchesKind(kind) {
 			usable = append(usable, i)
 		}
 	}
@@ -49,9 +49,9 @@ func (r *RoundRandomizer) ExtraSteps(key, kind string, order []Target) int {
 	return (start + len(order) - 1) % len(order)
 }
 
-// matchesKind reports whether t can appear in the answer to a query of that kind. A and AAAA
+// MatchesKind reports whether t can appear in the answer to a query of that kind. A and AAAA
 // queries need an address of their own family.
-func (t Target) matchesKind(kind string) bool {
+func (t Target) MatchesKind(kind string) bool {
 	switch kind {
 	case "A":
 		return t.ServiceIP().Is4()

@@ -7,7 +7,6 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/catalog"
-	"github.com/peerhq/peer/agent/internal/rotation"
 )
 
 // A summary maps each service in rotation to the filters that one of its instances passes. Filters
@@ -52,7 +51,7 @@ func summarizeLocal(state *catalog.State) summary {
 				continue
 			}
 			keys := s[service.Name]
-			if e.Status() != rotation.Out {
+			if e.Healthy() {
 				keys = append(keys, e.Service.Key())
 			}
 			s[service.Name] = keys
@@ -64,7 +63,7 @@ func summarizeLocal(state *catalog.State) summary {
 func filtersInRotation(service *catalog.Service) []string {
 	filters := map[string]bool{}
 	for _, e := range service.Endpoints {
-		if e.Status() == rotation.Out {
+		if !e.Healthy() {
 			continue
 		}
 		for _, filter := range filtersFor(e.Service.Tags, e.Member.Tags) {

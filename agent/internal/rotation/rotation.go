@@ -1,5 +1,6 @@
-// Package rotation has the rule by which neither flap damping nor the restart of an agent leaves a
-// caller with nothing: an affected instance is selected if nothing better matches the caller's query.
+// Package rotation has the rule by which neither flap damping, the restart of an agent nor an overload
+// leaves a caller with nothing: an affected instance is selected if nothing better matches the
+// caller's query.
 //
 // Every way to ask applies the rule after its own filters, because an instance that a caller
 // cannot use is no replacement for one that it can. The package imports only agent/api, so that
@@ -13,6 +14,7 @@ type Status uint8
 
 const (
 	Out        Status = iota // drained, critical, not heard, or not matched by the query
+	Slow                     // critical only because good answers to its checks come late
 	Restarting               // it was in rotation when its agent stopped, moments ago
 	Damped                   // it would be in rotation, but its host is a last resort: see IsLastResort
 	In                       // in rotation
@@ -20,8 +22,11 @@ const (
 
 // OfInstance returns the Status of an instance that the agent has listed.
 func OfInstance(i api.ServiceInstance) Status {
-	if i.AgentRestarting {
+	switch {
+	case i.AgentRestarting:
 		return Restarting
+	case i.Slow:
+		return Slow
 	}
 	return of(i.Eligible, i.Damped)
 }
@@ -53,7 +58,7 @@ func of(eligible, damped bool) Status {
 // Selected returns the Status of the candidates that the caller gets, which is the best that any of
 // them has. It never returns Out.
 func Selected[T any](candidates []T, status func(T) Status) Status {
-	best := Restarting
+	best := Slow
 	for _, c := range candidates {
 		best = max(best, status(c))
 		if best == In {

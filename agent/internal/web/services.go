@@ -198,10 +198,10 @@ func rotationOf(g api.ServiceGroup) rotation {
 	return r
 }
 
-// includes reports whether i receives traffic.
+// includes reports whether i is in rotation. A slow instance may receive traffic, but its service is down.
 func (r rotation) includes(i api.ServiceInstance) bool {
 	onStandby := r.anyHealthy && i.Health == api.HealthWarning
-	return i.Eligible && !onStandby
+	return i.Eligible && !onStandby && !i.Slow
 }
 
 // instanceCondition returns words that say why i is out of rotation or on standby (none if it is

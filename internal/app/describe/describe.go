@@ -97,8 +97,15 @@ func HealthCause(node, cause string, local *api.LocalService) string {
 
 // Health returns the health of i with its cause, if that is known: "critical: HTTP 503".
 func Health(i api.ServiceInstance) string {
-	if i.HealthCause == "" {
-		return string(i.Health)
+	text := string(i.Health)
+	if i.HealthCause != "" {
+		text += ": " + i.HealthCause
 	}
-	return string(i.Health) + ": " + i.HealthCause
+	switch {
+	case i.Slow && i.Eligible:
+		text += " (slow, a last resort)"
+	case i.Slow:
+		text += " (slow)"
+	}
+	return text
 }

@@ -27,13 +27,14 @@ requests from this host are spread over all live members. Members that are suspe
 drained or gone are left out.
 
 With SERVICE it prints the HOST:PORT of the next healthy instance; -o table shows more.
+If only slow instances are left, it prints one of those.
 Without SERVICE it prints a table on a terminal, and only the name in a script.
 
 POLICY is round_robin, weighted, least_loaded, random, by_key, nearest, fastest or owner:
 see ` + "`peer help balancing`" + `.
 
---policy owner prints the instance that owns the shard of KEY, for a SERVICE with
-shards. If that shard has no owner, the exit code is 2.
+For a SERVICE with shards, --key prints the instance that owns the shard of KEY. It waits up
+to five seconds for a handover. If that shard has no owner, the exit code is 2.
 
 --explain shows the order, and why members are left out. It does not advance the rotation.
 
@@ -51,13 +52,13 @@ With -o json it prints the body of GET /v1/next, unchanged.`,
 			# only instances that were registered with --tag canary
 			peer next --service-tag canary web
 			# which instance owns this customer's shard?
-			peer next --policy owner --key customer-42 jobs
+			peer next --key customer-42 jobs
 			# why is web-3 never selected?
 			peer next --explain web`,
 		ExitCodes: []int{exit.Negative, exit.Unavailable, exit.Refused},
 		Page:      "balancing",
 		Flags: clientFlags(
-			cmdline.Flag{Name: "policy", Usage: "choose by `POLICY` (default: round robin)", Complete: completePolicies},
+			cmdline.Flag{Name: "policy", Usage: "choose by `POLICY` (default: round robin by weight, or by_key with --key)", Complete: completePolicies},
 			cmdline.Flag{Name: "key", Usage: "for the policies by_key and owner: the same `KEY` gives the same member"},
 			cmdline.Flag{
 				Name: "tag", Kind: cmdline.List, Usage: "only on hosts with the tag `K=V` (see peer tags; not a tag of the service); all given tags must match",

@@ -53,7 +53,7 @@ service reports its health itself, with ` + "`peer services pass NAME`" + `.
 		}, checkRequestFlags, clientFlags(
 			cmdline.Flag{Name: "tag", Kind: cmdline.List, Usage: "add the tag `TAG`"},
 			cmdline.Flag{
-				Name: "weight", Kind: cmdline.Int, Usage: "give the instance weight `N` for policies such as weighted; round_robin ignores it", Default: 1,
+				Name: "weight", Kind: cmdline.Int, Usage: "give the instance a share of the requests in proportion to `N`", Default: 1,
 			},
 			cmdline.Flag{Name: "meta", Kind: cmdline.List, Keyed: true, Usage: "add the metadata `K=V`"},
 			cmdline.Flag{Name: "at", Usage: "the instance listens at `HOST` (default: the agent's own address)"},

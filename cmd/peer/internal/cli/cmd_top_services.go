@@ -26,7 +26,7 @@ func sortProblemsFirst(services []api.ServiceGroup) {
 }
 
 func instanceUrgency(i api.ServiceInstance) urgency {
-	healthy := i.Eligible && !i.Damped && i.Health != api.HealthWarning
+	healthy := i.Eligible && !i.Damped && !i.Slow && i.Health != api.HealthWarning
 	if healthy || i.Draining {
 		return urgencyNone
 	}
@@ -37,7 +37,7 @@ func serviceUrgency(g api.ServiceGroup) urgency {
 	switch {
 	case !slices.ContainsFunc(g.Instances, func(i api.ServiceInstance) bool { return instanceUrgency(i) != urgencyNone }):
 		return urgencyNone
-	case slices.ContainsFunc(g.Instances, func(i api.ServiceInstance) bool { return i.Eligible }):
+	case slices.ContainsFunc(g.Instances, func(i api.ServiceInstance) bool { return i.Eligible && !i.Slow }):
 		return urgencyUnhealthy
 	}
 	return urgencyDown

@@ -23,6 +23,7 @@ func watchCommand() *cmdline.Command {
 Runs COMMAND at startup, and again whenever the healthy instances of SERVICE change. COMMAND
 reads them from its standard input, as JSON in the format of GET /v1/services/{name}.
 PEER_WATCH_SERVICE is the name, and PEER_WATCH_LIVE the number of instances in rotation.
+If only slow instances are left, they count as in rotation.
 With --members it gets the members instead, in the format of GET /v1/members.
 
 With --event NAME it runs COMMAND for each such event from ` + "`peer event`" + `, one at a time.

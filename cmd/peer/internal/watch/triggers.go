@@ -367,6 +367,7 @@ func (q *triggerQueue) putService(g api.ServiceGroup) error {
 		inst.Load = nil
 		inst.Local = nil
 		inst.HealthCause = ""
+		inst.Slow = false // Eligible changes too if it matters
 		significant[i] = inst
 	}
 	return q.putSnapshot(g, significant, "PEER_WATCH_SERVICE="+g.Name, fmt.Sprintf("PEER_WATCH_LIVE=%d", live))
