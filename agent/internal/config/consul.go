@@ -136,6 +136,9 @@ func (l *loader) decodeConsulService(n *node, path string, v reflect.Value) {
 	if len(ignored) > 0 {
 		l.warn(n.at, path, "peer ignores %s here: remove it", strings.Join(ignored, ", "))
 	}
+	if change := consul.LowerWeight(&s); change != "" {
+		l.warn(n.at, path, "peer lowers the %s: scale down the weights of all instances", change)
+	}
 	ip, _ := netip.ParseAddr(s.Addr)
 	loopback := ip.Unmap().IsLoopback() || strings.EqualFold(strings.TrimSuffix(s.Addr, "."), "localhost")
 	if local == nil && loopback {

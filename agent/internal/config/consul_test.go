@@ -46,6 +46,10 @@ func TestConsulDefinitionsMatchPeerEquivalents(t *testing.T) {
 			`{name: web, port: 80, weight: 1, checks: [{id: "service:web", ttl: 30s}]}`, "",
 		},
 		{
+			"service: {name: web, port: 80, weights: {passing: 9000}}",
+			"{name: web, port: 80, weight: 1000}", "lowers the weight from 9000 to 1000",
+		},
+		{
 			"service: {name: web, port: 80, address: 127.0.0.1}",
 			"{name: web, port: 80, weight: 1, addr: 127.0.0.1, local: true}", "announced on this host only",
 		},

@@ -90,6 +90,18 @@ func TestLongCheckDurationsAreClampedInAPIButNotInFiles(t *testing.T) {
 	}
 }
 
+func TestExcessiveWeightIsLoweredWithAWarning(t *testing.T) {
+	h := newTestHost(t)
+	for _, weight := range []int{1000, 1001, 10000} {
+		response := h.put("service/register", fmt.Sprintf(`{"Name":"web%d","Port":80,"Weights":{"Passing":%[1]d,"Warning":1}}`, weight))
+		if s, _ := h.Service(fmt.Sprint("web", weight)); s.Weight != 1000 {
+			t.Errorf("weight %d: response %q, registered with weight %d; want 1000", weight, response, s.Weight)
+		}
+	}
+	h.expectLogged(t, "weight from 1000 ", 0)
+	h.expectLogged(t, "weight from 1001 to 1000", 1)
+}
+
 // refusedRegistrations maps fragments of invalid registrations to the expected error text.
 var refusedRegistrations = map[string]string{
 	`"Checks":[{"TTL":"1h"},{"ScriptArgs":["true"],"Interval":"1s"}]`: "ScriptArgs is not supported: the agent runs no commands; use",
