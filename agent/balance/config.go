@@ -29,9 +29,10 @@ type Config struct {
 	// not close it.
 	Client *api.Client
 
-	// Policy picks among the peers in rotation. Default: round robin. Weights come from
-	// the services. Round-trip times, for Nearest, are measured by the agent, and
-	// may be up to 2*Wait old. Besides the selector's policies there is [Owner].
+	// Policy picks among the peers in rotation. Default: round robin, which ignores the weights of
+	// the instances; use selector.Weighted to follow them. Round-trip times, for Nearest, are measured
+	// by the agent, and may be up to 2*Wait old. Besides the selector's policies there is [Owner].
+	// For a sharded service, ByKey picks like Owner, except that a pick without a key takes the next turn.
 	Policy selector.Policy
 	// Subset is how many instances of Service this program uses, to limit the number of
 	// connections in a large fleet. Each host uses a different subset, and each instance is

@@ -12,6 +12,7 @@ import (
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/balance"
+	"github.com/peerhq/peer/selector"
 	"github.com/peerhq/peer/testcluster"
 )
 
@@ -96,5 +97,40 @@ func TestWatchAndAgentAgreeOnKeyOwner(t *testing.T) {
 		}
 		nodes[0].Kill()
 		expect("an owner's member fails", "-11")
+	})
+}
+
+func TestByKeyPicksTheOwnerOfAShardedService(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const shards = 4
+		var instances []api.ServiceInstance
+		for shard := range shards - 1 { // the last shard has no owner
+			i := instance(fmt.Sprint("host", shard))
+			i.ID = fmt.Sprint("web/", shard)
+			i.Shards = shards
+			i.Meta = map[string]string{"shard": fmt.Sprint(shard)}
+			instances = append(instances, i)
+		}
+		a := newFakeAgent(t)
+		a.change(func() { a.intercept = a.serveInstances(&instances) })
+		w := a.watch(func(c *balance.Config) { c.Policy = selector.ByKey })
+		synctest.Wait()
+		for i := range 40 {
+			key := fmt.Sprint("user ", i)
+			shard := api.ShardOf(key, shards)
+			p, err := w.NextFor(key)
+			explained := w.Explain(selector.Want{Key: key})
+			if shard == shards-1 {
+				if !errors.Is(err, balance.ErrNoOwner) || len(explained) > 0 {
+					t.Fatalf("NextFor(%q) = %+v, %v, Explain = %+v; want no owner", key, p, err, explained)
+				}
+			} else if err != nil || p.ID != instances[shard].ID || explained[0].Peer != p {
+				t.Fatalf("NextFor(%q) = %+v, %v, Explain = %+v; want the owner of shard %d", key, p, err, explained, shard)
+			}
+		}
+		first, _ := w.NextFor("")
+		if second, err := w.NextFor(""); err != nil || second == first {
+			t.Errorf("two picks without a key = %+v and %+v, %v; want different instances", first, second, err)
+		}
 	})
 }

@@ -41,6 +41,7 @@ func (f *follower) subset(ctx context.Context, peers []*Peer, homeZoneSize int) 
 			eligibleAtHome++
 		}
 	}
+	homeZoneSize = max(homeZoneSize, eligibleAtHome) // it omits the instances whose agent is restarting
 	var out []*Peer
 	chosenAtHome := 0
 	for _, class := range slices.Sorted(maps.Keys(classes)) {

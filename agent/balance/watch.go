@@ -28,7 +28,7 @@ type Watch struct {
 	hedging     hedgePolicy
 
 	inFlight *inFlight                     // requests in progress, to cancel those to a dead host
-	owners   atomic.Pointer[owners]        // the owner of each shard; nil unless the policy is Owner
+	owners   atomic.Pointer[owners]        // the owner of each shard; nil unless keys go to the owners of shards
 	updated  atomic.Pointer[chan struct{}] // closed and replaced after each view
 
 	view  atomic.Pointer[View] // never nil
@@ -149,7 +149,8 @@ func (w *Watch) Next() (*Peer, error) {
 	return p, err
 }
 
-// NextFor is like Next, for a key under the policy ByKey or Owner.
+// NextFor is like Next, for a key under the policy ByKey or Owner. For a sharded service, both
+// pick the owner of the key's shard.
 func (w *Watch) NextFor(key string) (p *Peer, err error) {
 	s, err := w.selectorFor(key)
 	if err == nil {
@@ -161,13 +162,18 @@ func (w *Watch) NextFor(key string) (p *Peer, err error) {
 	return p, err
 }
 
-// NextWait is like Next, but waits until there is a peer. If ctx is done first, the error
-// is a *NoPeersError that unwraps to the cause.
+// NextWait is like Next, but waits until there is a peer. If ctx is done or the Watch is
+// closed first, the error is a *NoPeersError that unwraps to the cause.
 func (w *Watch) NextWait(ctx context.Context) (*Peer, error) {
-	if w.cfg.Policy == Owner {
-		return w.Next()
+	p, err := w.Next()
+	if err == nil || w.cfg.Policy == Owner {
+		return p, err
 	}
-	p, err := w.peers.NextWait(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	stop := context.AfterFunc(w.ctx, func() { cancel(ErrClosed) })
+	defer stop()
+	p, err = w.peers.NextWait(ctx)
 	if err != nil {
 		err = w.noPeersError(err)
 	}
@@ -190,10 +196,12 @@ func (w *Watch) Take(want selector.Want) (t selector.Turn[*Peer], err error) {
 
 // selectorFor returns the selector that picks for key.
 func (w *Watch) selectorFor(key string) (*selector.Selector[*Peer], error) {
-	if w.cfg.Policy != Owner {
+	table := w.owners.Load()
+	takesTurns := key == "" && w.cfg.Policy != Owner
+	if table == nil || takesTurns {
 		return w.peers, nil
 	}
-	return w.owners.Load().selectorFor(key)
+	return table.selectorFor(key)
 }
 
 // All returns a sequence of all peers in the order in which to try them. Each range over
@@ -204,8 +212,15 @@ func (w *Watch) All() iter.Seq[*Peer] { return w.peers.All() }
 // if there are others.
 func (w *Watch) Report(p *Peer, err error, latency time.Duration) { w.peers.Report(p, err, latency) }
 
-// Explain returns the state of every peer in the rotation. It does not advance the rotation.
-func (w *Watch) Explain(want selector.Want) []selector.Standing[*Peer] { return w.peers.Explain(want) }
+// Explain returns the state of every peer in the rotation. It does not advance the rotation. If
+// want.Key belongs to a shard, the result has only the owner of that shard, if there is one.
+func (w *Watch) Explain(want selector.Want) []selector.Standing[*Peer] {
+	s, err := w.selectorFor(want.Key)
+	if err != nil {
+		return nil
+	}
+	return s.Explain(want)
+}
 
 // Selector returns the underlying selector, for its other functions: filters, policies,
 // cursors. Only the Watch may change its peers.

@@ -390,3 +390,15 @@ func TestConcurrentReadersNeverSeeAPartlyUpdatedPeerList(t *testing.T) {
 		expect(t, "in the end", names(w), "x199 y199")
 	})
 }
+
+func TestCloseEndsNextWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newFakeAgent(t).watch(nil)
+		time.AfterFunc(time.Second, w.Close)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if _, err := w.NextWait(ctx); !errors.Is(err, balance.ErrClosed) {
+			t.Errorf("NextWait = %v, want ErrClosed", err)
+		}
+	})
+}
