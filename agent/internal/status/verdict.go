@@ -44,11 +44,8 @@ func headline(s api.Status, v *cluster.View, reasons []describe.Reason) string {
 	if len(drained) > 0 { // a drain is intentional, so it does not count as a reason
 		parts = append(parts, describe.ShortList(drained))
 	}
-	switch drained := s.Services.Drained; {
-	case len(drained) == 1:
-		parts = append(parts, "every instance of "+drained[0]+" is draining")
-	case len(drained) > 1:
-		parts = append(parts, fmt.Sprintf("%d services are draining on every host: %s", len(drained), describe.ShortList(drained)))
+	if len(s.Services.Drained) > 0 {
+		parts = append(parts, describe.Drained(s.Services.Drained))
 	}
 	var suspended []string
 	for _, suspension := range s.Suspensions {

@@ -113,7 +113,14 @@ func (b timelineBuilder) summarizeElection(set api.ShardSet) (state, note string
 	if i := slices.IndexFunc(set.Shards, func(s api.Shard) bool { return s.Unconfirmed != "" }); i >= 0 {
 		facts = append(facts, sanitize(set.Shards[i].Unconfirmed))
 	}
-	return b.iconOfWork(set.Name, set.State), strings.Join(facts, "; ")
+	state = b.iconOfWork(set.Name, set.State)
+	// The agent's verdict knows only the hosts of announced candidates.
+	onSuspectHost := slices.ContainsFunc(set.Shards, func(s api.Shard) bool { return b.hosts[s.Node] == api.StateSuspect })
+	if state == "alive" && onSuspectHost {
+		state = "suspect"
+		facts = append(facts, "its host is suspect")
+	}
+	return state, strings.Join(facts, "; ")
 }
 
 // unownedState returns the icon of the shards of set that have no owner.

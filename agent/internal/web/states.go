@@ -50,6 +50,8 @@ func (b timelineBuilder) stateOfRun(r api.Run) (icon, note string) {
 	case !isJudged:
 		icon, note = b.hosts.describeTrouble(r.Node)
 		return cmp.Or(icon, "held"), note
+	case state == api.WorkRunning && b.hosts[r.Node] == api.StateSuspect:
+		return b.hosts.describeTrouble(r.Node)
 	case state == api.WorkRunning:
 		return iconOf(state), ""
 	}

@@ -3,6 +3,7 @@ package web
 import (
 	"fmt"
 	"net/url"
+	"strings"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/app/describe"
@@ -28,7 +29,7 @@ func pageTitle(st api.Status) string {
 	switch {
 	case !st.Verdict.OK:
 		mark = "✕"
-	case describe.Caveats(st) != "":
+	case caveat(st) != "":
 		mark = "!"
 	}
 	return fmt.Sprintf("%s %d of %d alive · %s", mark, st.Cluster.Alive, st.Cluster.Size, sanitize(st.Node.Name))
@@ -49,16 +50,31 @@ func newVerdict(st api.Status) Verdict {
 	case st.Cluster.Size == 1:
 		out.Text = "This agent runs alone"
 	}
-	if caveats := describe.RankedCaveats(st); st.Verdict.OK && len(caveats) > 0 {
+	if clause := caveat(st); st.Verdict.OK && clause != "" {
 		out.State = "warn"
-		out.Text = "The cluster is healthy, but " + sanitize(caveats[0])
-		if others := len(caveats) - 1; others > 0 {
-			out.Text += " (and " + plural(others, "more problem") + ")"
-		}
+		out.Text = "The cluster is healthy, but " + sanitize(clause)
 	}
 	out.Reasons = append(out.Reasons, truncateReasons(outages(st), maxReasons)...)
 	out.Reasons = append(out.Reasons, truncateReasons(degradedServices(st), maxDegraded)...)
 	return out
+}
+
+// caveat returns the headline's clause after "but", or "". It names the services that are drained on
+// every host and the worst problem, and counts the other problems.
+func caveat(st api.Status) string {
+	var clauses []string
+	if len(st.Services.Drained) > 0 {
+		clauses = append(clauses, describe.Drained(st.Services.Drained))
+	}
+	problems := describe.RankedCaveats(st)
+	if len(problems) > 0 {
+		clauses = append(clauses, problems[0])
+	}
+	text := strings.Join(clauses, ", and ")
+	if others := len(problems) - 1; others > 0 {
+		text += " (and " + plural(others, "more problem") + ")"
+	}
+	return text
 }
 
 // truncateReasons replaces the reasons beyond limit with a line that counts them.

@@ -64,6 +64,9 @@ func (s Snapshot) JudgeElection(set *api.ShardSet, checkFails map[int]bool, prob
 			shard.Unconfirmed = s.doubtAboutOwner(*shard, locks)
 			shard.Since = s.startOfOwner(*shard, locks)
 		}
+		if shard.State == api.StateSuspect { // callers may not reach the owner, even while it renews its lease
+			shard.Unconfirmed = cmp.Or(shard.Unconfirmed, "its host is suspect")
+		}
 		switch {
 		case slices.ContainsFunc(locks, func(lock string) bool { return keepsFailing[lock] }):
 			shard.WorkState = api.WorkFailing

@@ -93,6 +93,16 @@ func TestOwnerDoesNotStartInTheFutureWhileTokensAreAhead(t *testing.T) {
 	}
 }
 
+func TestOwnerOnASuspectHostIsUnconfirmed(t *testing.T) {
+	s := Snapshot{At: now, holdsRead: now, holds: map[string][]lockclient.Hold{"x": {{Node: "a", Fence: 7, Since: now, TTL: hour, ExpiresIn: hour}}}}
+	for state, want := range map[api.State]api.WorkState{"": api.WorkRunning, api.StateSuspect: api.WorkUnconfirmed} {
+		set := api.ShardSet{Name: "x", Shards: []api.Shard{{Node: "a", Fence: 7, Since: new(now), State: state}}}
+		if s.JudgeElection(&set, nil, nil); set.State != want {
+			t.Errorf("a fresh lease on a host in the state %q: the election is %s, want %s", state, set.State, want)
+		}
+	}
+}
+
 func TestHostLogNotesFailedForgottenAndUnseenMembers(t *testing.T) {
 	member := func(name string, state cluster.State) cluster.Member { return cluster.Member{Name: name, State: state} }
 	var log HostLog
