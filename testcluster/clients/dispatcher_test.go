@@ -3,27 +3,25 @@
 package clients_test
 
 import (
+	"bufio"
+	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/internal/testkit/testenv"
 )
 
-// The example runs beside peer dev with the commands of its README, first by round robin and then by
-// key. The second run meets the instance that the first has killed.
+// The example runs beside peer dev with the commands of its README, first by round robin and then by key.
 func TestDispatcherExampleAppliesEachTaskOnce(t *testing.T) {
 	inEach(t, []string{"go", "python"}, func(h *host) {
-		_, socket := h.startDevWithSocket()
-		h.env = []string{"PEER_HTTP_ADDR=unix://" + socket, "PYTHONDONTWRITEBYTECODE=1"}
-		readme := string(must(os.ReadFile("../../cmd/peer/examples/dispatcher/README.md")))
-		pattern := map[string]string{"go": `(?m)^go run .*dispatcher$`, "python": `(?m)^PYTHONPATH=.*`}[h.language]
-		command := regexp.MustCompile(pattern).FindString(readme)
-
+		command, socket := h.prepareDispatcher()
 		roundRobin := h.runDispatcher(command)
 		for _, first := range []int{1, 4} {
 			batch := map[string]bool{roundRobin[first]: true, roundRobin[first+1]: true, roundRobin[first+2]: true}
@@ -42,14 +40,70 @@ func TestDispatcherExampleAppliesEachTaskOnce(t *testing.T) {
 			}
 		}
 
-		// The two surviving workers have closed their announcements.
-		client := must(api.NewClient(socket))
-		defer client.Close()
-		h.await("no worker is in rotation", func() bool {
-			_, err := client.Next(h.Context(), api.NextQuery{Service: "dispatcher-demo"})
-			return err != nil
-		})
+		h.expectNoDispatcherLeft(socket)
 	})
+}
+
+func TestDispatcherExampleRunsTwiceAtOnce(t *testing.T) {
+	inEach(t, []string{"go", "python"}, func(h *host) {
+		command, socket := h.prepareDispatcher()
+		h.runTool("sh", "-c", `cd "$0"; `+command+` & `+command+` --by-key && wait $!`, testenv.ModuleRoot())
+		h.expectNoDispatcherLeft(socket)
+	})
+}
+
+// A hook in Python's start-up makes the workers write to another ledger.
+func TestDispatcherExampleExitsWith1IfATaskIsLost(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) {
+		command, _ := h.prepareDispatcher()
+		h.write("sitecustomize.py", "import sys\nif '--work' in sys.argv:\n    sys.argv[-1] += '.lost'\n    open(sys.argv[-1], 'a').close()\n")
+		command = strings.Replace(command, "PYTHONPATH=", `PYTHONPATH="$1":`, 1)
+		h.runTool("sh", "-c", `cd "$0"; out=$(`+command+`); [ $? = 1 ] && echo "$out" | grep '12 lost'`, testenv.ModuleRoot(), h.dir)
+	})
+}
+
+// Ctrl-C reaches the whole process group, just after the first task.
+func TestDispatcherExampleEndsQuietlyOnCtrlC(t *testing.T) {
+	inEach(t, []string{"python"}, func(h *host) {
+		command, socket := h.prepareDispatcher()
+		cmd := exec.CommandContext(h.Context(), "sh", "-c", "exec env "+command)
+		cmd.Dir = testenv.ModuleRoot()
+		cmd.Env = append(testenv.CleanEnv(), h.env...)
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+		var stderr strings.Builder
+		cmd.Stderr = &stderr
+		stdout := bufio.NewReader(must(cmd.StdoutPipe()))
+		must(cmd, cmd.Start())
+		must(stdout.ReadString('\n'))
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGINT)
+		must(io.ReadAll(stdout))
+		_ = cmd.Wait() // it may have finished before the signal
+		if stderr.Len() > 0 {
+			h.Errorf("the example printed this on standard error, want nothing:\n%s", &stderr)
+		}
+		h.expectNoDispatcherLeft(socket)
+	})
+}
+
+// prepareDispatcher starts peer dev, and returns its socket and the README's command for the example.
+func (h *host) prepareDispatcher() (command, socket string) {
+	_, socket = h.startDevWithSocket()
+	h.env = []string{"PEER_HTTP_ADDR=unix://" + socket, "PYTHONDONTWRITEBYTECODE=1"}
+	readme := string(must(os.ReadFile("../../cmd/peer/examples/dispatcher/README.md")))
+	pattern := map[string]string{"go": `(?m)^go run .*dispatcher$`, "python": `(?m)^PYTHONPATH=.*`}[h.language]
+	return regexp.MustCompile(pattern).FindString(readme), socket
+}
+
+// expectNoDispatcherLeft checks that no run has left an instance behind, which would count as an outage.
+func (h *host) expectNoDispatcherLeft(socket string) {
+	h.Helper()
+	client := must(api.NewClient(socket))
+	defer client.Close()
+	for _, service := range must(client.Services(h.Context(), api.ServicesQuery{})).Services {
+		if strings.HasPrefix(service.Name, "dispatcher") {
+			h.Errorf("the example has left %+v, want no instance", service)
+		}
+	}
 }
 
 // peer dev suggests the example first, with a command that reaches this very cluster.
@@ -64,11 +118,11 @@ func TestDevSuggestsTheDispatcherFirst(t *testing.T) {
 	})
 }
 
-func TestDispatcherExampleHasAtMost100Lines(t *testing.T) {
+func TestDispatcherExampleHasAtMost110Lines(t *testing.T) {
 	for _, name := range []string{"main.go", "dispatcher.py"} {
 		source := must(os.ReadFile(filepath.Join("../../cmd/peer/examples/dispatcher", name)))
-		if n := strings.Count(string(source), "\n"); n > 100 {
-			t.Errorf("%s has %d lines, want at most 100", name, n)
+		if n := strings.Count(string(source), "\n"); n > 110 {
+			t.Errorf("%s has %d lines, want at most 110", name, n)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"os/signal"
 	"slices"
 	"strings"
 	"sync"
@@ -26,21 +27,27 @@ func main() {
 	agent := must(api.NewClientFromEnv(""))
 	must(agent.Status(context.Background())) // says what to do if no agent is running
 	if flag.Arg(0) == "work" {
-		work(agent, flag.Arg(1), must(os.OpenFile(flag.Arg(2), os.O_APPEND|os.O_WRONLY, 0)))
-		return
+		work(agent, flag.Arg(1), flag.Arg(2), must(os.OpenFile(flag.Arg(3), os.O_APPEND|os.O_WRONLY, 0)))
+	} else if !dispatch(agent, *byKey) {
+		os.Exit(1)
 	}
-	ledger := must(os.CreateTemp("", "ledger")).Name() // stands in for your database
+}
+
+func dispatch(agent *api.Client, byKey bool) (appliedOnce bool) {
+	service := fmt.Sprint("dispatcher-", os.Getpid())     // each run has workers of its own
+	defer agent.Deregister(context.Background(), service) // the killed worker, which would count as an outage
+	ledger := must(os.CreateTemp("", "ledger")).Name()    // stands in for your database
 	defer os.Remove(ledger)
 	for _, name := range []string{"worker-1", "worker-2", "worker-3"} {
-		worker := exec.Command(must(os.Executable()), "work", name, ledger)
+		worker := exec.Command(must(os.Executable()), "work", service, name, ledger)
 		worker.Stdout, worker.Stderr = os.Stdout, os.Stderr
 		defer worker.Wait()
 		defer must(worker.StdinPipe()).Close()
 		must(worker, worker.Start())
 	}
-	policy := map[bool]selector.Policy{false: selector.RoundRobin, true: selector.ByKey}[*byKey]
+	policy := map[bool]selector.Policy{false: selector.RoundRobin, true: selector.ByKey}[byKey]
 	noWarmUp := func(c *selector.Config[*balance.Peer]) { c.SlowStart = 0 } // new workers get a full share
-	workers := must(balance.Start(balance.Config{Service: "dispatcher-demo", Policy: policy, Tune: noWarmUp}))
+	workers := must(balance.Start(balance.Config{Service: service, Policy: policy, Tune: noWarmUp}))
 	for len(workers.View().Peers) < 3 { // the agent keeps this list of live workers up to date
 		time.Sleep(50 * time.Millisecond)
 	}
@@ -49,7 +56,7 @@ func main() {
 	for batch := range 4 {
 		var wg sync.WaitGroup // three tasks at a time compete for the lock
 		for i, customer := range []string{"anna", "boris", "chen"} {
-			url := fmt.Sprintf("http://dispatcher-demo/tasks/%d?customer=%s", 3*batch+i+1, customer)
+			url := fmt.Sprintf("http://%s/tasks/%d?customer=%s", service, 3*batch+i+1, customer)
 			wg.Go(func() { must(transport.RoundTrip(must(http.NewRequest("PUT", url, nil)))).Body.Close() })
 		}
 		wg.Wait()
@@ -57,14 +64,16 @@ func main() {
 	applied := strings.Fields(string(must(os.ReadFile(ledger))))
 	distinct := len(slices.Compact(slices.Sorted(slices.Values(applied))))
 	fmt.Printf("12 tasks sent: %d lost, %d applied twice\n", 12-distinct, len(applied)-distinct)
+	return distinct == 12 && len(applied) == 12
 }
 
 // work serves tasks, and adds each task's ID to the ledger unless it is already there.
-func work(agent *api.Client, name string, ledger *os.File) {
+func work(agent *api.Client, service, name string, ledger *os.File) {
+	signal.Ignore(os.Interrupt) // a worker ends with its front end
 	http.HandleFunc("GET /health", func(http.ResponseWriter, *http.Request) {})
 	http.HandleFunc("PUT /tasks/{id}", func(w http.ResponseWriter, r *http.Request) {
 		id, customer := r.PathValue("id"), r.URL.Query().Get("customer")
-		err := agent.Do(r.Context(), "dispatcher-demo", api.LockOptions{TTL: 5 * time.Second}, func(context.Context, uint64) error {
+		err := agent.Do(r.Context(), service, api.LockOptions{TTL: 5 * time.Second}, func(context.Context, uint64) error {
 			applied := strings.Fields(string(must(os.ReadFile(ledger.Name()))))
 			if slices.Contains(applied, id) {
 				fmt.Printf("%s skips the retry of task %s, which is already applied\n", name, id)
@@ -87,8 +96,8 @@ func work(agent *api.Client, name string, ledger *os.File) {
 	go http.Serve(listener, nil)
 	port := listener.Addr().(*net.TCPAddr).AddrPort().Port()
 	check := &api.ServiceCheck{HTTP: fmt.Sprintf("http://127.0.0.1:%d/health", port), IntervalMS: 5000} // detects a hang
-	instance := api.Registration{ID: name, Port: port, Check: check, ExpireAfterMS: 10_000}
-	defer must(agent.Announce(context.Background(), "dispatcher-demo", instance)).Close()
+	instance := api.Registration{ID: service + "-" + name, Port: port, Check: check, ExpireAfterMS: 10_000}
+	defer must(agent.Announce(context.Background(), service, instance)).Close()
 	fmt.Scanln() // returns when the front end closes our input, or dies
 }
 
