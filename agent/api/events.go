@@ -77,6 +77,9 @@ type EventMember struct {
 	Addr     string `json:"addr"`
 	State    State  `json:"state"`
 	Cause    Cause  `json:"cause"`
+	// Since is when the member got into this state, if that was before the agent first saw it, as after
+	// a restart of the agent. The event's own time is then only when the agent learned of it.
+	Since time.Time `json:"since,omitzero"`
 }
 
 // Changed names a part of a member.

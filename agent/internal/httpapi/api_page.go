@@ -13,13 +13,10 @@ import (
 	"github.com/peerhq/peer/agent/api"
 	"github.com/peerhq/peer/agent/internal/web"
 	"github.com/peerhq/peer/internal/app/lockinfo"
-	"github.com/peerhq/peer/internal/app/retain"
 	"github.com/peerhq/peer/internal/base/duration"
 )
 
 const (
-	// pageEvents is how many events the page shows.
-	pageEvents = 60
 	// pageRuns limits how many runs (executions of a command under a lock) one page draws on its
 	// timelines. pageRunsPerLock limits each lock's share on a page with many locks, so that the
 	// runs of a command that restarts constantly do not displace those of a nightly job.
@@ -50,12 +47,15 @@ func newPageAPI(a Agent, pages *web.Pages, locks *locksAPI) pageAPI {
 }
 
 // pageParams are the query parameters of the HTML page and of /page.json.
-var pageParams = []string{"member", "service", "election", "lock", "filter", "sort", "span", "all"}
+var pageParams = []string{"member", "service", "election", "lock", "outages", "filter", "sort", "span", "all"}
 
 func parsePageQuery(q *query) (web.Query, error) {
 	out := web.Query{Filter: q.single("filter"), Sort: q.single("sort"), All: q.boolean("all")}
 	if out.Sort != "" && web.MemberSortColumns[strings.TrimPrefix(out.Sort, "-")] == nil {
 		q.fail("use one of "+strings.Join(slices.Sorted(maps.Keys(web.MemberSortColumns)), ", "), "members have no column %.40q", out.Sort)
+	}
+	if q.boolean("outages") {
+		out.Kind = web.KindOutages
 	}
 	for _, kind := range web.Kinds {
 		name := q.single(string(kind))
@@ -136,7 +136,8 @@ func (a pageAPI) view(ctx context.Context, q web.Query) web.View {
 		snap.LocksProblem = api.KindNoRedis.Problem("",
 			"set redis.url in the configuration, or start with --redis redis://HOST:6379")
 	}
-	snap.Events = a.recentEvents(ctx, snap.Status.Events.Seq)
+	snap.Events = a.keptEvents(ctx, snap.Status.Events.Seq)
+	snap.Outages = outagesAPI{a.agent.Outages}.all()
 	return web.NewView(snap)
 }
 
@@ -191,18 +192,13 @@ func (a pageAPI) oneLock(ctx context.Context, name string) (api.Locks, *api.Prob
 	return api.Locks{Locks: []api.Lock{l}}, nil
 }
 
-// recentEvents returns up to pageEvents events, shared fairly between their classes. seq is the
-// number of the newest event.
-func (a pageAPI) recentEvents(ctx context.Context, seq uint64) []api.Event {
+// keptEvents returns the events that the agent still has. seq is the number of the newest.
+func (a pageAPI) keptEvents(ctx context.Context, seq uint64) []api.Event {
 	if seq == 0 {
 		return nil // Feed.Events would block until the first event
 	}
-	es, err := a.agent.Feed.Events(ctx, api.EventID{})
-	if err != nil {
-		return nil
-	}
-	es = slices.DeleteFunc(es, func(e api.Event) bool { return e.Type == api.EventReset })
-	return retain.Fairly(es, pageEvents, retain.ClassOf)
+	events, _ := a.agent.Feed.Events(ctx, api.EventID{}) // it fails only while it waits
+	return events
 }
 
 func (a pageAPI) asset(r *request) (any, error) {

@@ -119,6 +119,9 @@ func narrowToSubject(s Snapshot) Snapshot {
 	if q.Kind == Overview {
 		return s
 	}
+	if q.Kind == KindOutages {
+		return Snapshot{Query: q, Status: s.Status, Members: s.Members, Outages: s.Outages}
+	}
 	s.Events = filterSlice(s.Events, func(e api.Event) bool {
 		return q.Kind == KindMember && e.Member != nil && e.Member.Name == q.Name
 	})
@@ -181,6 +184,8 @@ func newDetail(s Snapshot, b timelineBuilder) Detail {
 		d.fillElection(s, b)
 	case KindLock:
 		d.fillLock(s, b)
+	case KindOutages:
+		d.fillOutages(s)
 	}
 	return d
 }
@@ -215,6 +220,7 @@ func (d *Detail) fillMember(s Snapshot, b timelineBuilder) {
 		}
 		d.addFact("tags", formatPairs(m.Tags))
 	}
+	d.addOutages(s)
 	var rows []Row
 	for _, g := range s.Services.Services {
 		for _, i := range g.Instances {

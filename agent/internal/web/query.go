@@ -18,9 +18,11 @@ const (
 	KindService  Kind = "service"
 	KindElection Kind = "election"
 	KindLock     Kind = "lock"
+	// KindOutages is the page of all outages. It has no subject, so its parameter is ?outages=true.
+	KindOutages Kind = "outages"
 )
 
-// Kinds lists the kinds of detail pages, that is, all kinds except Overview.
+// Kinds lists the kinds of pages that have a subject.
 var Kinds = []Kind{KindMember, KindService, KindElection, KindLock}
 
 // Query selects the content of a page. The zero value is the unfiltered overview.
@@ -46,7 +48,9 @@ func linkTo(kind Kind, name string) string { return Query{Kind: kind, Name: name
 // link returns the URL of the page that q selects.
 func (q Query) link() string {
 	v := url.Values{}
-	if q.Kind != Overview {
+	if q.Kind == KindOutages {
+		v.Set(string(q.Kind), "true")
+	} else if q.Kind != Overview {
 		v.Set(string(q.Kind), q.Name)
 	}
 	if q.Filter != "" {
@@ -79,10 +83,14 @@ func (q Query) spanChoices() []SpanChoice {
 	var out []SpanChoice
 	for _, d := range []time.Duration{0, time.Hour, day, 7 * day, 30 * day} {
 		c := SpanChoice{Key: formatDuration(d)}
+		if d == 0 && q.Kind == KindOutages { // its default is a day
+			continue
+		}
 		if d == 0 {
 			c.Key = "fit"
 		}
-		if d == q.Span {
+		isDefault := q.Kind == KindOutages && q.Span == 0 && d == day
+		if d == q.Span || isDefault {
 			c.Current = "true"
 		}
 		other := q

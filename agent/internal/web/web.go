@@ -5,8 +5,8 @@
 // same View as JSON. All wording, units and order are decided in Go; the script only
 // copies text.
 //
-// The page is either the overview or a detail page about one member, service, election or lock;
-// see Query. Long lists are truncated, so the filter is applied here, not in the browser.
+// The page is either the overview or a detail page about one member, service, election or lock,
+// or about all outages; see Query. Long lists are truncated, so the filter is applied here, not in the browser.
 //
 // Names, tags, versions and errors of other members are untrusted input: the template escapes
 // them, the script assigns them as text only, and the content security policy that httpserver

@@ -64,7 +64,8 @@ func snapshot(s string) web.Snapshot {
 			{Name: s + "-e", Node: s, Fence: 1, Started: ago, Ended: &ago, Outcome: api.RunLost, Reason: s},
 			{Name: s + "-j", Node: s, Started: ago, Ended: &ago, Outcome: api.RunOutcome(s + "1"), Reason: s},
 		}},
-		Events: []api.Event{{Seq: 1, Type: api.EventType(s), At: ago, Text: s}},
+		Events:  []api.Event{{Seq: 1, Type: api.EventType(s), At: ago, Text: s}},
+		Outages: api.Outages{SeenBy: s, Outages: []api.Outage{{Name: s, Start: ago, Cause: api.OutageCause(s + "1"), End: api.OutageEnd(s + "1")}}},
 	}
 }
 
@@ -93,6 +94,7 @@ func renderAll(t testing.TB, s string) []string {
 		{Kind: web.KindService, Name: s},
 		{Kind: web.KindElection, Name: s + "-e"},
 		{Kind: web.KindLock, Name: s + "-j"},
+		{Kind: web.KindOutages},
 	} {
 		snap := snapshot(s)
 		snap.Query = q

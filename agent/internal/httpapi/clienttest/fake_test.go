@@ -25,6 +25,7 @@ type fakeAgent struct {
 	shards   api.Shards
 	history  api.History
 	jobs     api.Jobs
+	outages  api.Outages
 
 	historyErr error
 }
@@ -76,7 +77,15 @@ func (a *fakeAgent) setState(name, state string) {
 
 // toAgent returns an Agent with the methods that the status page calls. Any other call panics.
 func toAgent(a *fakeAgent) httpapi.Agent {
-	return httpapi.Agent{View: fakeView{agent: a}, Services: fakeServices{agent: a}, Locks: fakeLocks{agent: a}, Feed: a.feed, Elections: fakeElections{agent: a}, History: fakeHistory{agent: a}, Jobs: fakeJobs{a}}
+	return httpapi.Agent{View: fakeView{agent: a}, Services: fakeServices{agent: a}, Locks: fakeLocks{agent: a}, Feed: a.feed, Elections: fakeElections{agent: a}, History: fakeHistory{agent: a}, Jobs: fakeJobs{a}, Outages: a.recordedOutages}
+}
+
+func (a *fakeAgent) recordedOutages() api.Outages {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	out := a.outages
+	out.Outages = slices.Clone(out.Outages)
+	return out
 }
 
 type fakeView struct {
