@@ -61,8 +61,13 @@ func searchManual(w io.Writer, words []string) error {
 		fmt.Fprintf(w, "The warning code %s: %s\n\n", phrase, meaning)
 	}
 	kind, hint := helpHint(words[0])
+	topic := manual.TopicFor(phrase)
+	if topic != "" {
+		fmt.Fprintf(w, "For %q, read `peer help %s`.\n\n", phrase, topic)
+		hint = ""
+	}
 	found := printSections(w, phrase)
-	if !found {
+	if !found && topic == "" {
 		if hint == "" {
 			return cmdline.UnknownCommandError("", words[0], nil)
 		}
