@@ -104,7 +104,7 @@ func follow(t *testing.T, lan *lan, s step) string {
 	if machine == nil {
 		t.Fatalf("there is no machine called %q for\n%s", s.machine, s.input)
 	}
-	if dev, rest, _ := strings.Cut(s.input, "\n"); rest == "go test ./..." { // skip go test, which would recurse
+	if dev, rest, _ := strings.Cut(s.input, "\n"); strings.HasPrefix(rest, "go test ./...") { // skip go test, which would recurse
 		fmt.Printf("%s$ %s\n", s.machine, dev)
 		t.Cleanup(machine.foreground(t, dev)) // it may have to compile everything
 		machine.awaitFor(t, 10*time.Minute, `curl -fs http://127.0.0.1:7980/v1/status | jq -e '.verdict.ok and .locks.backend.up'`)
@@ -175,9 +175,9 @@ func checkBasicJob(t *testing.T, lan *lan) {
 	}
 }
 
-// varying matches what differs between two runs: durations, a round trip time that is not known
+// varying matches what differs between two runs: times, durations, a round trip time that is not known
 // yet, and process IDs.
-var varying = regexp.MustCompile(`\b(\d[\d.]*(µs|ms|s|m))+\b|\B-\B|pid \d+`)
+var varying = regexp.MustCompile(`~?\d{4}-\d\d-\d\d \d\d:\d\d:\d\d( \S+;)?|\b(\d[\d.]*(µs|ms|s|m))+\b|\B-\B|pid \d+`)
 
 func stableOutput(output string) string {
 	return strings.Join(strings.Fields(varying.ReplaceAllString(output, "_")), " ")
