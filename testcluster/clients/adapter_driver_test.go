@@ -204,8 +204,7 @@ func (h *host) startBackends(service string, ids ...string) (all []*backend) {
 // registerBackend gives the instance a check that always passes, and that turns the port watch off. The
 // agent therefore keeps offering it when its port is closed, as it does for a moment after a crash.
 func (h *host) registerBackend(service string, b *backend, tags ...string) {
-	port := netip.MustParseAddrPort(b.Listener.Addr().String()).Port()
-	registration := api.Registration{ID: b.id, Port: port, Tags: tags, Check: &api.ServiceCheck{TCP: h.redis.Addr(), Rise: 1, Fall: 4}}
+	registration := api.Registration{ID: b.id, Port: b.port(), Tags: tags, Check: &api.ServiceCheck{TCP: h.redis.Addr(), Rise: 1, Fall: 4}}
 	check(h.client.Register(h.Context(), service, registration))
 	h.await(b.id+" is in rotation", func() bool {
 		group, _ := h.client.Service(h.Context(), service, api.ServicesQuery{Eligible: true})
@@ -225,6 +224,8 @@ func (b *backend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	behavior(w, r)
 }
+
+func (b *backend) port() uint16 { return netip.MustParseAddrPort(b.Listener.Addr().String()).Port() }
 
 func (b *backend) behave(behavior http.HandlerFunc) {
 	b.mu.Lock()

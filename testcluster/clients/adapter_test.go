@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -141,8 +142,8 @@ func TestForkedAdapterOpensItsOwnConnections(t *testing.T) {
 	})
 }
 
-// The application calls the service while it is imported, so the workers inherit open connections. It
-// fails a request that gets the response to another one.
+// The application calls the service while it is imported, so preloaded workers inherit open connections.
+// It fails a request that gets the response to another one.
 func TestAdaptersWorkUnderGunicorn(t *testing.T) {
 	slow.Full(t)
 	workers := map[string]string{"sync": "--preload", "threads": "--preload --threads=4", "gevent": "--worker-class=gevent", "preloaded gevent": "--preload --worker-class=gevent"}
@@ -154,8 +155,22 @@ func TestAdaptersWorkUnderGunicorn(t *testing.T) {
 		web[2].kill()
 		addr := "127.0.0.1:" + testenv.FreePort()
 		h.env = append(h.env, "LIBRARIES="+strings.Join(blockingAdapters(), " "))
-		line := []string{pythonWithLibraries, "-m", "gunicorn", "relay_app", "--config=python:relay_app_config", "--workers=2", "--bind=" + addr}
+		root := testenv.ModuleRoot()
+		line := []string{
+			"env", "-C", h.dir, "PYTHONPATH=" + root + "/agent/api/python:" + root + "/testcluster/clients/testdata", // gunicorn writes to its directory
+			pythonWithLibraries, "-m", "gunicorn", "relay_app", "--config=python:relay_app_config", "--workers=2", "--bind=" + addr,
+		}
 		h.startPythonServer(append(line, strings.Fields(workers[h.language])...)...).expect("ready", "ready")
 		h.getConcurrently("http://"+addr, 40)
+
+		users := map[any]string{} // the process of each connection
+		for _, r := range slices.Concat(web[0].requests(), web[1].requests()) {
+			connection := [2]any{r.RemoteAddr, r.Context().Value(http.LocalAddrContextKey)}
+			pid := path.Dir(r.URL.Path)
+			if other, used := users[connection]; used && other != pid {
+				h.Fatalf("the processes %s and %s share the connection %v", other, pid, connection)
+			}
+			users[connection] = pid
+		}
 	})
 }

@@ -60,4 +60,3 @@ func TestLivenessExampleReactsToAFailedHost(t *testing.T) {
 		p.expect("alive: a")
 	})
 }
-

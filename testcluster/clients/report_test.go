@@ -123,6 +123,27 @@ func TestAllInstancesAreOfferedIfAllFail(t *testing.T) {
 	})
 }
 
+func TestListsOfferASlowInstanceIfNoOtherIsLeft(t *testing.T) {
+	inEach(t, guides, func(h *host) {
+		instances := h.startBackends("web", "slow", "healthy")
+		late := instances[0]
+		probe := &api.ServiceCheck{HTTP: late.URL, IntervalMS: 1000, TimeoutMS: 500, Rise: 1, Fall: 1}
+		check(h.client.Register(h.Context(), "web", api.Registration{ID: late.id, Port: late.port(), Check: probe}))
+		h.await("the new check has passed", func() bool { return len(late.requests()) > 0 && h.standing(late.id).Rank >= 0 })
+		late.behave(func(_ http.ResponseWriter, r *http.Request) { retry.Sleep(r.Context(), time.Second) })
+		h.await("the instance is slow", func() bool {
+			all := must(h.client.Service(h.Context(), "web", api.ServicesQuery{})).Instances
+			return slices.ContainsFunc(all, func(i api.ServiceInstance) bool { return i.Slow })
+		})
+
+		watch := h.drive("watch", "web")
+		watch.expect(fmt.Sprint("ports ", instances[1].port()))
+		check(h.client.Deregister(h.Context(), "healthy"))
+		watch.expect(fmt.Sprint("ports ", late.port()))
+		h.drive("calls").call("instances", fmt.Sprint(late.port()))
+	})
+}
+
 func TestFastestPolicyAvoidsASlowInstance(t *testing.T) {
 	slow.Full(t)
 	inEach(t, guides, func(h *host) {

@@ -24,7 +24,7 @@ clients = [client_for(name) for name in os.environ["LIBRARIES"].split()]
 
 def relay():
     for client in clients:
-        path = f"/{uuid.uuid4()}"
+        path = f"/{os.getpid()}/{uuid.uuid4()}"
         assert client.get("http://web" + path).text == path
 
 
