@@ -64,7 +64,7 @@ func TestDispatcherExampleExitsWith1IfATaskIsLost(t *testing.T) {
 
 // Ctrl-C reaches the whole process group, just after the first task.
 func TestDispatcherExampleEndsQuietlyOnCtrlC(t *testing.T) {
-	inEach(t, []string{"python"}, func(h *host) {
+	inEach(t, []string{"go", "python"}, func(h *host) {
 		command, socket := h.prepareDispatcher()
 		cmd := exec.CommandContext(h.Context(), "sh", "-c", "exec env "+command)
 		cmd.Dir = testenv.ModuleRoot()
@@ -78,7 +78,7 @@ func TestDispatcherExampleEndsQuietlyOnCtrlC(t *testing.T) {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGINT)
 		must(io.ReadAll(stdout))
 		_ = cmd.Wait() // it may have finished before the signal
-		if stderr.Len() > 0 {
+		if strings.TrimSuffix(stderr.String(), "exit status 1\n") != "" { // go run prints the status
 			h.Errorf("the example printed this on standard error, want nothing:\n%s", &stderr)
 		}
 		h.expectNoDispatcherLeft(socket)

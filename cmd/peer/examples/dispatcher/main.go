@@ -24,16 +24,17 @@ import (
 func main() {
 	byKey := flag.Bool("by-key", false, "send all tasks of a customer to the same worker")
 	flag.Parse()
+	ctx, _ := signal.NotifyContext(context.Background(), os.Interrupt) // after Ctrl-C, the tasks in flight finish
 	agent := must(api.NewClientFromEnv(""))
 	must(agent.Status(context.Background())) // says what to do if no agent is running
 	if flag.Arg(0) == "work" {
 		work(agent, flag.Arg(1), flag.Arg(2), must(os.OpenFile(flag.Arg(3), os.O_APPEND|os.O_WRONLY, 0)))
-	} else if !dispatch(agent, *byKey) {
+	} else if !dispatch(ctx, agent, *byKey) {
 		os.Exit(1)
 	}
 }
 
-func dispatch(agent *api.Client, byKey bool) (appliedOnce bool) {
+func dispatch(ctx context.Context, agent *api.Client, byKey bool) (allAppliedOnce bool) {
 	service := fmt.Sprint("dispatcher-", os.Getpid())     // each run has workers of its own
 	defer agent.Deregister(context.Background(), service) // the killed worker, which would count as an outage
 	ledger := must(os.CreateTemp("", "ledger")).Name()    // stands in for your database
@@ -48,28 +49,28 @@ func dispatch(agent *api.Client, byKey bool) (appliedOnce bool) {
 	policy := map[bool]selector.Policy{false: selector.RoundRobin, true: selector.ByKey}[byKey]
 	noWarmUp := func(c *selector.Config[*balance.Peer]) { c.SlowStart = 0 } // new workers get a full share
 	workers := must(balance.Start(balance.Config{Service: service, Policy: policy, Tune: noWarmUp}))
-	for len(workers.View().Peers) < 3 { // the agent keeps this list of live workers up to date
+	for len(workers.View().Peers) < 3 && ctx.Err() == nil { // the agent keeps this list of live workers up to date
 		time.Sleep(50 * time.Millisecond)
 	}
 	transport := balance.NewTransport(workers) // picks a worker, and retries a failed PUT on another
 	transport.Key = func(r *http.Request) string { return r.URL.Query().Get("customer") }
-	for batch := range 4 {
+	sent := 0
+	for ; sent < 12 && ctx.Err() == nil; sent += 3 {
 		var wg sync.WaitGroup // three tasks at a time compete for the lock
 		for i, customer := range []string{"anna", "boris", "chen"} {
-			url := fmt.Sprintf("http://%s/tasks/%d?customer=%s", service, 3*batch+i+1, customer)
+			url := fmt.Sprintf("http://%s/tasks/%d?customer=%s", service, sent+i+1, customer)
 			wg.Go(func() { must(transport.RoundTrip(must(http.NewRequest("PUT", url, nil)))).Body.Close() })
 		}
 		wg.Wait()
 	}
 	applied := strings.Fields(string(must(os.ReadFile(ledger))))
 	distinct := len(slices.Compact(slices.Sorted(slices.Values(applied))))
-	fmt.Printf("12 tasks sent: %d lost, %d applied twice\n", 12-distinct, len(applied)-distinct)
+	fmt.Printf("%d tasks sent: %d lost, %d applied twice\n", sent, sent-distinct, len(applied)-distinct)
 	return distinct == 12 && len(applied) == 12
 }
 
 // work serves tasks, and adds each task's ID to the ledger unless it is already there.
 func work(agent *api.Client, service, name string, ledger *os.File) {
-	signal.Ignore(os.Interrupt) // a worker ends with its front end
 	http.HandleFunc("GET /health", func(http.ResponseWriter, *http.Request) {})
 	http.HandleFunc("PUT /tasks/{id}", func(w http.ResponseWriter, r *http.Request) {
 		id, customer := r.PathValue("id"), r.URL.Query().Get("customer")
