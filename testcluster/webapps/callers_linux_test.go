@@ -31,9 +31,9 @@ type caller struct {
 
 var callers = []caller{
 	{name: "FastAPI, lock", send: local(fastapi, http.MethodPost, counterPath)},
-	{name: "FastAPI, pick", send: local(fastapi, http.MethodGet, relayPath)},
+	{name: "FastAPI, adapter", send: local(fastapi, http.MethodGet, relayPath)},
 	{name: "Express, lock", send: local(express, http.MethodPost, counterPath)},
-	{name: "Express, pick", send: local(express, http.MethodGet, relayPath)},
+	{name: "Express, adapter", send: local(express, http.MethodGet, relayPath)},
 	{name: "forked job", send: local(queue, http.MethodPost, "/job")},
 	{name: "single instance, pick", send: local(shop, http.MethodGet, "/pick")},
 	{name: "single instance, DNS", send: callWebByName, exempt: outage.affectsLookup},
