@@ -77,7 +77,7 @@ func TestDispatcherExampleEndsQuietlyOnCtrlC(t *testing.T) {
 		must(stdout.ReadString('\n'))
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGINT)
 		must(io.ReadAll(stdout))
-		_ = cmd.Wait() // it may have finished before the signal
+		_ = cmd.Wait()                                                    // it may have finished before the signal
 		if strings.TrimSuffix(stderr.String(), "exit status 1\n") != "" { // go run prints the status
 			h.Errorf("the example printed this on standard error, want nothing:\n%s", &stderr)
 		}
