@@ -174,7 +174,7 @@ func TestTailHasBothEndsOfTheLast50Lines(t *testing.T) {
 }
 
 func TestTailKeepsWhatAProgressMeterDrewLast(t *testing.T) {
-	for line, want := range map[string]string{"10%\r20%\rdenied\n": "denied", "10%\r20%\r\r\n": "20%", "denied\r\n": "denied", "\r\n": ""} {
+	for line, want := range map[string]string{"10%\r20%\rdenied\n": "denied", "10%\r20%\r\r\n": "20%", "denied\r\n": "denied", "denied\r  \r\n": "denied", "\r\n": ""} {
 		var got tail
 		got.add([]byte(line))
 		if got[0] != want {

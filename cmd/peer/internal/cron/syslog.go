@@ -30,9 +30,10 @@ func (t *tail) add(line []byte) {
 	*t = append(kept, shorten(lastDrawn(line)))
 }
 
-// lastDrawn returns what line says last. A progress meter redraws its line after a carriage return.
+// lastDrawn returns what line says last. A progress meter redraws its line after a carriage return, and erases it
+// with spaces.
 func lastDrawn(line []byte) []byte {
-	line = bytes.TrimRight(line, "\r\n")
+	line = bytes.TrimRight(line, " \r\n")
 	return line[bytes.LastIndexByte(line, '\r')+1:]
 }
 
