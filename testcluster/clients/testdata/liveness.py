@@ -2,10 +2,10 @@
 
 import asyncio
 import dataclasses
+import json
 import time
 import unittest
 import uuid
-from datetime import timedelta
 
 from peerhq import Agent, AsyncAgent, NoPeer
 
@@ -25,7 +25,8 @@ class Liveness(unittest.TestCase):
         a, b = agent.members()
         self.assertEqual((a.is_self, b.is_self, a.cause), (True, False, ""))
         self.assertAlmostEqual(a.since.timestamp(), time.time(), delta=600)
-        self.assertEqual(dataclasses.replace(b, since=b.since + timedelta(1)), b)
+        self.assertEqual(dataclasses.replace(b, _since="2000-01-01T00:00:00Z"), b)
+        self.assertEqual(json.loads(json.dumps(dataclasses.asdict(a)))["name"], a.name)
 
     def test_number_or_uuid_is_its_text(self):
         for key in [*range(8), *(uuid.UUID(int=i) for i in range(8))]:
