@@ -370,8 +370,8 @@ func TestSelectionRespectsHealthReportedFailuresAndWeights(t *testing.T) {
 	if err := cb.Report(ctx, api.NextReport{Name: "a", Service: "web", OK: true, LatencyMS: 2}); err != nil {
 		t.Fatal(err)
 	}
-	if got := turns(4, api.NextQuery{}); got != "map[a:80 live:2 b:81 live:2]" {
-		t.Errorf(`Next selections after a success was reported for host "a" = %s, want 2 for each host`, got)
+	if got := turns(6, api.NextQuery{}); got != "map[a:80 live:2 b:81 live:4]" {
+		t.Errorf(`Next selections after a success was reported for host "a" = %s, want the shares of the weights, 2 and 4`, got)
 	}
 	for want, r := range map[string]api.NextReport{
 		"404 no-such-member":  {Name: "z", Service: "web"},
