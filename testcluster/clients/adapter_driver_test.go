@@ -261,8 +261,6 @@ func respondWith(status int) http.HandlerFunc {
 
 func hangUp(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }
 
-func freeze(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
-
 func cutBody(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, "half")
 	_ = http.NewResponseController(w).Flush()
