@@ -75,7 +75,7 @@ func TestOwnerFromGossipNeedsItsLockInRedis(t *testing.T) {
 func TestOwnerDoesNotStartInTheFutureWhileTokensAreAhead(t *testing.T) {
 	granted := time.Now().Add(-time.Minute).UTC()
 	ahead := time.Now().Add(2 * hour)
-	held := Snapshot{At: time.Now(), holds: map[string][]lockclient.Hold{"x": {{Fence: 7, Holder: lockclient.Holder{Since: granted}}}}}
+	held := Snapshot{At: time.Now(), holds: map[string][]lockclient.Hold{"x": {{Fence: 7, Since: granted}}}}
 	for name, tt := range map[string]struct {
 		s      Snapshot
 		stated time.Time

@@ -210,7 +210,7 @@ func TestJobDoesNotTakeItsOwnAbandonedGrantForARun(t *testing.T) {
 					return &lockclient.HeldError{Holder: tt.holder}
 				}
 				spec := &Spec{ConnectWait: time.Minute, Out: &output.Printer{Stderr: io.Discard}}
-				_, err := NewAttempt(spec, historyLocker{scriptedLocker: scriptedLocker{began: time.Now(), answer: answer}, runs: tt.runs}, AttemptOptions{}).Acquire(t.Context(), nil)
+				_, err := NewAttempt(spec, historyLocker{began: time.Now(), answer: answer, runs: tt.runs}, AttemptOptions{}).Acquire(t.Context(), nil)
 				want := exit.OK
 				if tt.wantFailure {
 					want = exit.Unavailable
