@@ -69,6 +69,7 @@ const (
 	EndPaused    OutageEnd = "paused"    // it returned, and reported that it had been paused
 	EndCutOff    OutageEnd = "cut_off"   // it returned, and reported that it had heard nobody
 	EndRestarted OutageEnd = "restarted" // a new run of the agent returned
+	EndMoved     OutageEnd = "moved"     // it returned at another address, with or without a restart
 	EndRebooted  OutageEnd = "rebooted"  // a new run returned, and reported that its host had booted
 	EndForgotten OutageEnd = "forgotten" // the member was forgotten, or replaced under another name
 )

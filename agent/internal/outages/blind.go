@@ -129,7 +129,7 @@ func (h *history) proves(how api.OutageEnd) bool {
 	switch how {
 	case api.EndPaused, api.EndRebooted:
 		return true
-	case api.EndRestarted, api.EndForgotten:
+	case api.EndRestarted, api.EndMoved, api.EndForgotten:
 		return h.silenced == 1
 	}
 	return false

@@ -1,6 +1,7 @@
 package outages
 
 import (
+	"net/netip"
 	"time"
 
 	"github.com/peerhq/peer/agent/api"
@@ -20,7 +21,8 @@ type entry struct {
 	api.Outage
 	// unproven marks a silence that began while this agent heard nobody. It is neither shown nor stored.
 	unproven  bool
-	discarded bool // it was no outage after all
+	addr      netip.AddrPort // of the member when the outage began; not stored
+	discarded bool           // it was no outage after all
 }
 
 // history turns the events of a cluster into entries. A name has at most one open outage.
@@ -96,6 +98,7 @@ func (h *history) recordOut(e cluster.Event, since time.Time) {
 			Name: m.Name, Instance: m.Instance.String(), Start: since, Cause: causeOf(m), Ephemeral: m.Ephemeral,
 			StartInexact: firstSight || h.isCatchingUp(e.At),
 		})
+		o.addr = m.Addr
 		o.unproven = h.alone != nil && o.Cause == api.OutageOverdue
 	}
 	before := *o
@@ -153,7 +156,7 @@ func explains(m cluster.Member, since time.Time, o *entry) bool {
 
 // recordReturn ends o, because e says that its member is alive.
 func (h *history) recordReturn(o *entry, e cluster.Event, since time.Time) {
-	how := endOf(e, o.Instance == e.Member.Instance.String())
+	how := endOf(o, e)
 	if e.Comeback == cluster.NeverAccused || o.unproven && !h.proves(how) {
 		h.discard(o)
 		return
@@ -170,10 +173,13 @@ func (h *history) recordReturn(o *entry, e cluster.Event, since time.Time) {
 	h.endOnNews(o, e.At, how)
 }
 
-func endOf(e cluster.Event, sameRun bool) api.OutageEnd {
+func endOf(o *entry, e cluster.Event) api.OutageEnd {
+	sameRun := o.Instance == e.Member.Instance.String()
 	switch {
 	case !sameRun && e.Comeback == cluster.Rebooted:
 		return api.EndRebooted
+	case !sameRun && o.addr.IsValid() && o.addr != e.Member.Addr: // an agent that changes its address looks like a new run
+		return api.EndMoved
 	case !sameRun:
 		return api.EndRestarted
 	case e.Comeback == cluster.WasPaused:

@@ -3,6 +3,7 @@ package outages
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -109,6 +110,15 @@ func TestOutageKeepsTheCauseThatExplainsItBest(t *testing.T) {
 			s.out("a", cluster.Failed, cluster.CauseCrashed)
 			s.back("a", cluster.Returned, "")
 		}, "a unreachable 0s back"},
+		{"a laptop that returns with another address", func(s *script) {
+			m := s.member("a")
+			m.Addr = netip.MustParseAddrPort("10.0.0.3:7946")
+			s.last["a"] = m
+			silentFor(s, 8*time.Second)
+			m.Addr = netip.MustParseAddrPort("10.0.0.13:7946")
+			s.last["a"] = m
+			s.back("a", cluster.Joined, "")
+		}, "a overdue 8s moved"},
 		{"a member that only this agent had lost sight of", func(s *script) {
 			silentFor(s, 8*time.Second)
 			s.back("a", cluster.Returned, cluster.NeverAccused)

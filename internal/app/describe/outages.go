@@ -44,6 +44,7 @@ var outageEnds = map[api.OutageEnd]string{
 	api.EndPaused:    "came back; it was paused",
 	api.EndCutOff:    "came back; it was cut off",
 	api.EndRestarted: "agent restarted",
+	api.EndMoved:     "came back at a new address",
 	api.EndRebooted:  "host rebooted",
 	api.EndForgotten: "forgotten or replaced",
 }
