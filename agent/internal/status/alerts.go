@@ -88,7 +88,8 @@ func minorityProblem(a api.Alerts, problems []api.StatusProblem) (p api.StatusPr
 	p = describe.NewProblem(api.SubjectAgent, a.Node, "",
 		fmt.Sprintf("%s cannot reach %s, and so sees no more than half of the members", a.Node, describe.ShortList(missing)))
 	p.Code = warning.CutOff
-	p.Fix = "start the agents of those hosts, or run `peer doctor` on " + a.Node + " if they are running"
+	p.Fix = "start the agents of those hosts, or run `peer doctor` on " + a.Node + " if they are running; " +
+		"if they are gone for good, run `peer forget NAME` for each"
 	p.Outage = true
 	return p, len(missing) >= max(len(a.Alive), 1)
 }
