@@ -422,6 +422,19 @@ func (d redisDump) restore(t *testing.T, offset time.Duration) *miniredis.Minire
 	return server
 }
 
+// addNextFence adds the token of grant, which comes from the stored ones. With a floor (v0.21.0 and later), all locks
+// share one sequence, and the agent's own test lock may take a token first.
+func (f facts) addNextFence(subject string, grant any, dump redisDump) {
+	i := slices.IndexFunc(dump.Commands, func(command []string) bool { return command[1] == "peer:term:fence" })
+	if i < 0 {
+		f.addValues(subject, grant, "fence")
+		return
+	}
+	floor, _ := strconv.ParseInt(dump.Commands[i][2], 10, 64)
+	fence, _ := strconv.ParseInt(fmt.Sprint(at(grant, "fence")), 10, 64)
+	f.add(subject, fmt.Sprint("fence just above the floor=", floor < fence && fence < floor+10))
+}
+
 func describeStored(t *testing.T, p peer, release string) facts {
 	f := facts{}
 	dir := t.TempDir()
@@ -449,7 +462,7 @@ func describeStored(t *testing.T, p peer, release string) facts {
 		got := a.ask("POST /v1/locks/" + url.PathEscape(name) + ` {"wait_ms":0}`)
 		f.add("taking the lock "+name, fmt.Sprint("status ", got.status))
 		if name == "released" {
-			f.addValues("taking the lock "+name, got.json, "fence")
+			f.addNextFence("taking the lock "+name, got.json, readDump(t, release))
 		}
 	}
 	// pool has one free slot of three, and readers admits only further readers.
