@@ -210,7 +210,6 @@ func (j *comparer) compareRejections() {
 		{"a service without a port", `"Tags":["worker"]`},
 		{"sizes", `"Port":1,"Tags":["` + strings.Repeat("t", 8193) + `"]`},
 		{"sizes", `"Port":1,"Meta":{"k":"` + strings.Repeat("v", 257) + `"}`},
-		{"sizes", `"Port":1,"Weights":{"Passing":1001,"Warning":1}`},
 		{"sizes", `"Port":1,"Check":{"TTL":"25h"}`},
 		{"script and Docker checks", `"Port":1,"Checks":[{"TTL":"1h"},{"Args":["true"],"Interval":"1h"}]`},
 		{"other kinds of check, and Body", `"Port":1,"Check":{"AliasService":"vault"}`},
@@ -221,6 +220,8 @@ func (j *comparer) compareRejections() {
 		j.expectPeerStatus(tt.name, 400, "PUT", register, `{"Name":"x",`+tt.rest+`}`)
 		j.consul.do(j.t, "PUT", "agent/service/deregister/x", nil, "")
 	}
+	j.put(200, register, `{"Name":"x","Port":1,"Weights":{"Passing":1001,"Warning":1}}`) // peer lowers the weight
+	j.put(200, "agent/service/deregister/x", "")
 	j.expectPeerStatus("a check without ServiceID", 400, "PUT", "agent/check/register", `{"Name":"disk","TTL":"1h"}`)
 	j.consul.do(j.t, "PUT", "agent/check/deregister/disk", nil, "")
 
